@@ -57,7 +57,7 @@ let package = Package(
             name: "PatinaSimMeasures", dependencies: ["PatinaProtocol", "PatinaJSON"], path: "Sources/Sim/Measures", swiftSettings: strict),
         .target(
             name: "PatinaSimScenario",
-            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
+            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaDiscovery", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
             name: "PatinaSimDisk", dependencies: ["PatinaCore", "PatinaStore", "CSQLite"], path: "Sources/Sim/Disk",

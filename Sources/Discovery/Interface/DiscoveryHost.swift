@@ -13,6 +13,8 @@ package protocol DiscoveryHost: Sendable {
 
     // MARK: Time and tasks
 
+    /// Where the registry's isolated code must run; nil for anywhere.
+    var executor: (any SerialExecutor)? { get }
     var now: Instant { get }
     /// Milliseconds since 1970.
     var wall: Int64 { get }

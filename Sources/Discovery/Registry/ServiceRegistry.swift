@@ -60,6 +60,12 @@ public actor ServiceRegistry {
         case caller
     }
 
+    /// Lends the registry an ordinary executor if its host has none.
+    private actor Anchor {}
+
+    private nonisolated let anchor = Anchor()
+    public nonisolated var unownedExecutor: UnownedSerialExecutor { executor?.asUnownedSerialExecutor() ?? anchor.unownedExecutor }
+    private nonisolated let executor: (any SerialExecutor)?
     let backend: any DiscoveryHost
     let rows: ServiceRows
     let journal: ServiceJournal
@@ -121,7 +127,7 @@ public actor ServiceRegistry {
     }
 
     init(_ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, rounds: Rounds) {
-        (self.backend, self.rounds, self.syncsConsul) = (backend, rounds, syncsConsul)
+        (self.backend, self.rounds, self.syncsConsul, executor) = (backend, rounds, syncsConsul, backend.executor)
         rows = ServiceRows(host: host) { backend.wall }
         (journal, timesFile) = (ServiceJournal(files.definitions), files.times)
     }
@@ -184,7 +190,7 @@ public actor ServiceRegistry {
     /// The caller must hold the service's lock.
     func remove(_ id: String) async throws(RegistryError) {
         let own = (checkIDs[id] ?? []).sorted()
-        try await write([rows.deletion(ofService: id)] + (own + [Self.maintenance(of: id)]).map(rows.deletion(ofCheck:)))
+        try await write([rows.deletion(ofService: id)] + own.map(rows.deletion(ofCheck:)))
         // Checks that were registered as part of the service are removed with its definition.
         let keys = own.compactMap { check in
             checks[check].flatMap { $0.kind == .service ? nil : ServiceJournal.Key(kind: $0.kind, id: check) }
@@ -193,6 +199,8 @@ public actor ServiceRegistry {
         services[id] = nil
         given.remove(service: id)
         try await forget(([ServiceJournal.Key(kind: .service, id: id)] + keys).map { ($0, nil) })
+        // Until the journal has the removal, a restart brings the service back, and it must then still be drained.
+        try await write([rows.deletion(ofCheck: Self.maintenance(of: id))])
     }
 
     // MARK: Checks

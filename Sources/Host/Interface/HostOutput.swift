@@ -38,6 +38,8 @@ package struct HostJob: Sendable {
     package struct Versions: Sendable {
         package var chunks: [Chunk] = []
         package var adoption: AdoptedRows?
+
+        package init() {}
     }
 
     package enum Work: Sendable {

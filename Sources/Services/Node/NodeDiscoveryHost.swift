@@ -32,6 +32,7 @@ package struct NodeDiscoveryHost: DiscoveryHost {
 
     // MARK: Time and tasks
 
+    package var executor: (any SerialExecutor)? { nil }
     package var now: Instant { clock() }
     package var wall: Int64 { wallClock() }
     package func seed() -> UInt64 { .random(in: 0...UInt64.max) }

@@ -57,7 +57,8 @@ private struct SimulatedClient {
     /// Returns nil if the front end would refuse the command, or make it wait.
     mutating func run(_ command: CommandAction.Command, schema: SharedSchemaChecker?) throws(StoreError) -> TransactionOutcome? {
         switch command {
-        case .keyWrite: try writeKey()
+        case .keyWrite: try writeRandomKey()
+        case .keyPut(let key, let value): try write(value, to: key)
         case .serialInsert(let width): try insert(Serial(key: AgentTables.serial(width).name, width: width))
         case .tokenChange: try changeToken()
         case .tableDrop: try changeTable(schema)
@@ -70,11 +71,14 @@ private struct SimulatedClient {
         return try (store.transactTogether { waiting.take() }.first ?? .failure(.closed)).get()
     }
 
-    private mutating func writeKey() throws(StoreError) -> TransactionOutcome? {
-        guard availability.hasSynced else { return nil }
+    private mutating func writeRandomKey() throws(StoreError) -> TransactionOutcome? {
         // The higher keys are written less often, so that their marks grow old.
         let key = "key-\(random.below(1 + random.below(Self.keyCount)))"
-        let value = random.below(2) == 0 ? "value-\(mark)" : nil
+        return try write(random.below(2) == 0 ? "value-\(mark)" : nil, to: key)
+    }
+
+    private func write(_ value: String?, to key: String) throws(StoreError) -> TransactionOutcome? {
+        guard availability.hasSynced else { return nil }
         let cell = value.map { KeyValueCell(Array($0.utf8)) }
         let statements = KeyValueTable.write(cell, to: Array(key.utf8), now: wall, retention: host.settings.keyRetention)
         do throws(StoreError) {

@@ -104,6 +104,7 @@ extension LeaveAction: SimulatedFault {
         for node in nodes where simulation.hosts[node].isUp {
             simulation.faultEffects.mark(firing)
             if isFinal { simulation.hosts[node].process?.isStopping = true }
+            simulation.agents?.services?.leaves(simulation.hosts[node])
             simulation.deliver(input: .command(.handOver(timeout: handover)), to: simulation.hosts[node])
             simulation.agents?.handovers.began(at: simulation.hosts[node])
         }

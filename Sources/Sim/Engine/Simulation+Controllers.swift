@@ -15,9 +15,11 @@ extension Simulation {
                 if case .write(.urgent, _) = job.work { process.agent?.urgentWrites += 1 }
                 if case .write = job.work { schedule(.job(job), at: host, write(at: host)) } else { schedule(.job(job), at: host) }
             case .wake(let instant): schedule(.wake, at: host, max(instant, clock.now))
-            case .prepare: schedule(.preparation, at: host)
-            case .publish(let availability): agents?.availability.published(availability, by: host)
-            case .publishHosts: break
+            case .prepare: if let services = host.services { services.controller.prepare() } else { schedule(.preparation, at: host) }
+            case .publish(let availability):
+                agents?.availability.published(availability, by: host)
+                host.services?.catalogue.availability.publish(availability)
+            case .publishHosts(let changes): host.services?.catalogue.availability.publish(changes)
             case .delayWrites(let isDelaying):
                 process.agent?.delaysWrites = isDelaying
                 // A stopping agent refuses the transactions that it has delayed.
@@ -45,7 +47,9 @@ extension Simulation {
         switch work {
         case .wake: process.core.wake(now: clock.now)
         case .preparation: process.core.handle(.prepared, now: clock.now)
-        case .listeners: for controller in process.agent?.controllers ?? [] { process.core.controllers?.add(controller, now: clock.now) }
+        case .listeners:
+            for controller in process.agent?.controllers ?? [] { process.core.controllers?.add(controller, now: clock.now) }
+            host.services?.listen()
         case .schemaReading:
             process.agent?.pausesReading = false
             mirror(at: host)

@@ -119,6 +119,7 @@ extension Simulation {
 
     private func replace(_ disk: SimulatedDisk, of host: SimulatedHost, _ action: DiskAction) {
         agents?.availability.dataLost(at: host)
+        agents?.services?.databaseReplaced(at: host, by: action.fault)
         switch action.fault {
         case .wipe:
             wipe(disk, of: host)

@@ -35,7 +35,7 @@ extension Simulation {
         var options = settings.storeOptions
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
-        options.feed = host.clients.isEmpty ? nil : CommitFeed()
+        options.feed = host.clients.isEmpty && !settings.runsServices ? nil : CommitFeed()
         do throws(StoreError) {
             let location = try storeLocation(of: host)
             if !scenario.hasDisks {
@@ -49,6 +49,7 @@ extension Simulation {
             let isPostponed = try HostSettings.postponesSchemaFiles(
                 in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)
             if isPostponed { host.isSchemaWorkScheduled = false } else { try applySchema(to: store, of: host) }
+            if settings.runsServices, sqlRunner != nil { _ = try store.applySchema(scenario.builtInTables(beside: scenario.schema)) }
             try preload(store, of: host)
             let database = try read(store)
             adopt(store.actor, at: host)
@@ -59,6 +60,7 @@ extension Simulation {
             if agents != nil { host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile) }
             host.upSince = clock.now
             host.diskFree = clock.now
+            agents?.services?.attach(to: host)
             beginMaintenance(at: host)
             oracle.noteSurvivors(of: host)
         } catch {
@@ -168,12 +170,14 @@ extension Simulation {
     package func faultStarts(_ index: Int) {
         timeline.trace.record(.faultStarted, host: index, at: clock.now)
         referee.faultStarted(index, at: clock.now)
+        agents?.services?.note(faults.occurrences[index].action, isStart: true)
         faults.occurrences[index].action.simulated.begin(in: self, firing: index)
     }
 
     package func faultEnds(_ index: Int) {
         timeline.trace.record(.faultEnded, host: index, at: clock.now)
         referee.faultEnded(index, at: clock.now)
+        agents?.services?.note(faults.occurrences[index].action, isStart: false)
         faults.occurrences[index].action.simulated.end(in: self, firing: index)
     }
 }

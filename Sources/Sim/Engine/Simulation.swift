@@ -109,11 +109,13 @@ public final class Simulation {
         assignStores(root.fork("stores"))
         preload()
         subscribers.add(workloads.subscribers)
+        if scenario.runsServices { ServiceCluster.install(in: self) }
         scheduleEverything()
     }
 
     deinit {
         for host in hosts {
+            host.services?.end()
             host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
@@ -199,6 +201,7 @@ public final class Simulation {
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
         case .subscriptionTurn(let host, let processID):
             if subscribers.takeTurn(at: hosts[host], processID: processID) { scheduleTurn(at: hosts[host]) }
+            if let process = hosts[host].process, process.agent?.services != nil { performOutputs(of: process, at: hosts[host]) }
         case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
         case .controllerWork(let host, let processID, let work): finish(work, at: hosts[host], processID: processID)
         case .sample: sample()

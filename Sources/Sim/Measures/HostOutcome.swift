@@ -19,6 +19,10 @@ package struct HostOutcome: Sendable {
     package var revokedTokens: UInt64 = 0
     package var collectors: UInt64 = 0
     package var reportedLosses: UInt64 = 0
+    package var liveInstances: UInt64 = 0
+    package var deadInstances: UInt64 = 0
+    package var bridgedRestarts: UInt64 = 0
+    package var watchedChanges: UInt64 = 0
 
     package init() {}
 
@@ -41,6 +45,10 @@ package struct HostOutcome: Sendable {
         metric("host.revoked_tokens", "revocations of cluster tokens") { $0.revokedTokens },
         metric("host.collectors", "running hosts that have collected tombstones at the end") { $0.collectors },
         metric("host.reported_losses", "losses that a documented limit allows, and that a host's status reported") { $0.reportedLosses },
+        metric("host.live_instances", "times that a host had to serve an instance") { $0.liveInstances },
+        metric("host.dead_instances", "times that a host had to omit an instance") { $0.deadInstances },
+        metric("host.bridged_restarts", "answers that depended on the instances of restarting hosts") { $0.bridgedRestarts },
+        metric("host.watched_changes", "changed answers that a watcher behind a load balancer received") { $0.watchedChanges },
     ]
 
     private static func metric(
@@ -64,6 +72,9 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case firstWrites = "first writes wait for peers"
     case wholeTransactions = "reads show whole transactions"
     case positions = "a position covers what was seen"
+    case liveInstances = "live instances are served"
+    case deadInstances = "dead instances are not served"
+    case watchers = "watchers miss no change"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -82,6 +93,9 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .wholeTransactions: ("a host’s rows are what its applied transactions produce", "a read showed a part of a transaction")
         case .positions:
             ("a transaction that changes nothing waits for what it saw", "a transaction that changed nothing did not wait for what it saw")
+        case .liveInstances: ("every host serves each healthy instance that it can reach", "a healthy instance was not served")
+        case .deadInstances: ("no host serves an unhealthy or unreachable instance", "a dead instance was served")
+        case .watchers: ("a blocking query returns when its host has another answer", "a blocking query missed a change")
         }
     }
 }

@@ -15,7 +15,9 @@ final class AgentChecks {
     let handovers: HandoverChecker
     let reads: ReadChecker
     let positions: PositionChecker
-    private let findings: AgentFindings
+    /// Nil unless the scenario has services. Unlike the checks, it takes part in the run.
+    var services: ServiceCluster?
+    let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private let mayDiffer: Bool
     /// The last write of each row, by its table and key. Never iterated.
@@ -69,6 +71,7 @@ final class AgentChecks {
 
     func checkPeriodically() {
         drops.checkPeriodically()
+        services?.checkPeriodically()
         for host in hosts where host.isUp && !host.isStalled {
             findings.readStatus(of: host)
             availability.checkIsolation(of: host)
@@ -79,6 +82,7 @@ final class AgentChecks {
     func processEnds(at host: SimulatedHost) {
         findings.readStatus(of: host)
         handovers.processEnds(at: host)
+        services?.processEnds(at: host)
         host.lastLedger = host.ledger
     }
 

@@ -8,6 +8,8 @@ final class AgentProcess {
     let tokens = SimulatedTokens()
     /// Those of the listeners.
     let controllers: [any Controller]
+    /// Nil unless the scenario has services.
+    var services: ServiceProcess?
     var schemaReader: SchemaSummaryReader
     /// The last summary, and the store's revision when it was read.
     var schema: (summary: SchemaSummary, revision: UInt64)?
@@ -64,14 +66,16 @@ extension Process {
     var acceptsCommands: Bool { !isStopping && agent?.urgentWrites ?? 0 == 0 }
 
     /// Runs a query on committed data, through the read connection.
-    func rows(of query: Statement) throws(StoreError) -> [[Value]] {
-        guard let store else { return [] }
+    func rows(of query: Statement) throws(StoreError) -> [[Value]] { try answer(to: query).rows }
+
+    func answer(to query: Statement) throws(StoreError) -> (columns: [String], rows: [[Value]]) {
+        guard let store else { return ([], []) }
         let reader = if let reader { reader } else { try store.makeReader() }
         self.reader = reader
         let cursor = try reader.prepare(query)
         defer { cursor.finish() }
         var rows: [[Value]] = []
         while let row = try cursor.next() { rows.append(row) }
-        return rows
+        return (cursor.columns, rows)
     }
 }

@@ -1,3 +1,4 @@
+import PatinaDiscovery
 import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
@@ -22,6 +23,10 @@ extension SimulatedHost {
         if machine.isAgent {
             host.store.builtIn = BuiltInTables(later: AgentTables.all.map(\.file))
             host.store.latestWriteWins += AgentTables.all.filter(\.latestWriteWins).map(\.name)
+        }
+        if scenario.runsServices {
+            host.runsServices = true
+            host.store.builtIn = BuiltInTables(original: ServiceTables.files, later: (AgentTables.all + [.details]).map(\.file))
         }
         guard scenario.sharesSchema else { return host }
         host.store.sharedSchema = SharedSchemaOptions(isEnabled: true)

@@ -6,6 +6,7 @@ import PatinaProtocol
 package struct CommandAction: FaultAction {
     package enum Command: Sendable {
         case keyWrite
+        case keyPut(String, value: String)
         case serialInsert(IdentityWidth)
         case tokenChange
         case tableDrop
@@ -17,7 +18,7 @@ package struct CommandAction: FaultAction {
 }
 
 extension FaultKind {
-    private static let commandsNotLive = "the checks of a live run know only the writes of its workloads, and this is not one of them"
+    static let commandsNotLive = "the checks of a live run know only the writes of its workloads, and this is not one of them"
     package static let randomDrop = "random-drop"
 
     /// The fault kinds that need the controllers of an agent.
@@ -29,14 +30,27 @@ extension FaultKind {
         ) { .serialInsert(Int($0.word("bits")).flatMap(IdentityWidth.init) ?? .big) },
         command("random-token", "each of the nodes creates, rotates or revokes one of a few cluster tokens") { _ in .tokenChange },
         command(randomDrop, "each of the nodes creates, fills or drops a table, or reverts a drop, in a shared schema") { _ in .tableDrop },
+        put,
         absence,
-    ]
+    ] + services
 
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command
     ) -> FaultKind {
         FaultKind(name, summary, keys: [.select] + keys, lasts: false, notLive: commandsNotLive) { planning in
             planning.whole(CommandAction(command: command(planning), nodes: planning.nodes(), seed: planning.random.next()))
+        }
+    }
+
+    private static let put = FaultKind(
+        "put", "each of the nodes puts keys of the key-value store, each in a transaction of its own",
+        keys: [.select, FaultKey("pairs", .statements, .statements(["key=value"]), "the keys and their values")], lasts: false,
+        notLive: commandsNotLive
+    ) { planning in
+        let nodes = planning.nodes()
+        return planning.names("pairs").flatMap { pair in
+            let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+            return planning.whole(CommandAction(command: .keyPut(parts[0], value: parts.dropFirst().joined()), nodes: nodes, seed: 0))
         }
     }
 

@@ -69,6 +69,11 @@ package struct FaultPlanning {
         return word
     }
 
+    package func names(_ key: String) -> [String] {
+        guard case .statements(let names) = value(key) else { wrongForm(key) }
+        return names
+    }
+
     /// The value of a key that is a fraction, in millionths.
     package func share(_ key: String) -> UInt32 {
         guard case .share(let share) = value(key) else { wrongForm(key) }

@@ -69,6 +69,29 @@ extension SwarmFeature {
 
     private static let oneKindOfSchema = [(feature: "schema-files", reason: "a cluster has either schema files or a shared schema")]
 
+    private static let services = SwarmFeature(
+        name: "services", faultKinds: ["register", "deregister", "drain", "backend-failure", "random-service", "put"],
+        bits: ["checkEvidence"],
+        metrics: ["host.live_instances", "host.dead_instances", "host.bridged_restarts", "host.watched_changes"]
+    ) { draw in
+        draw.set("node.availability.last_known_time", among: "20s", "300s")
+        let (web, database) = (("services", #"["web"]"#), ("services", #"["db"]"#))
+        draw.fault("register", at: .seconds(3), [("select", "*"), web])
+        draw.fault("register", at: .seconds(3), [("select", "node:1"), database, ("check", draw.pick("tcp", "ttl", "none"))])
+        for kind in ["deregister", "drain", "backend-failure"] { draw.sometimes(kind, web) }
+        draw.sometimes("put", ("pairs", #"["web/port=80"]"#))
+        // The bounds apply only some time after a fault, so deployments go on after the last one.
+        draw.repeatedly("random-service", every: "1s", ("services", #"["web", "api", "cache"]"#), ("to", "heal + 35s"))
+        draw.drain(for: .seconds(70))
+        // These faults are too long for the retentions of other features, and would undo the end of a removal.
+        guard !["tombstones", "keys", "dropped-tables", "removals", "audits"].contains(where: draw.has) else { return }
+        if draw.pick(true, false) { return draw.fault("restart", [("select", "node:1"), ("at", "heal + 40s")]) }
+        let node = ("select", "node:\(draw.random.below(draw.nodes))")
+        draw.fault("disk-full", [node, ("at", "heal + 15s"), ("for", "30s")])
+        draw.fault("backend-failure", [node, web, ("at", "heal + 20s"), ("for", "25s")])
+        draw.settle(within: .seconds(90))
+    }
+
     static let controllers: [SwarmFeature] = [
         SwarmFeature(
             name: "shared-schema", faultKinds: ["random-ddl", "ddl"], bits: ["sharedSchema"], recordKinds: ["schema", "schema_history"],
@@ -100,6 +123,7 @@ extension SwarmFeature {
         SwarmFeature(name: "tokens", faultKinds: ["random-token"], recordKinds: ["token"], metrics: ["host.revoked_tokens"]) { draw in
             draw.repeatedly("random-token", every: "700ms")
         },
+        services,
         SwarmFeature(name: "isolation", metrics: ["host.isolations"]) { draw in
             draw.fault("partition-one", at: .seconds(4 + draw.random.below(3)), [("for", "12s")])
         },

@@ -1,9 +1,14 @@
+import PatinaDiscovery
 import PatinaHost
+import PatinaStore
 import PatinaStore
 
 /// The built-in tables of a simulated agent. The first write creates each.
 package enum AgentTables {
     package static let all: [BuiltInTable] = [.keyValues] + IdentityWidth.allCases.map(serial)
+
+    /// The tables of service discovery and of the key-value store.
+    package static let ofConsul = ServiceTables.files + [BuiltInTable.details, .keyValues].map(\.file)
 
     /// The table of the fault `random-serial`.
     package static func serial(_ width: IdentityWidth) -> BuiltInTable {

@@ -23,6 +23,10 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case keysPurgedYoung = "keys-purged-young"
     case revocationsIgnored = "revocations-ignored"
     case writesAtOnce = "writes-at-once"
+    case claimsIgnored = "claims-ignored"
+    case evidenceIgnored = "evidence-ignored"
+    case tablesAppliedApart = "tables-applied-apart"
+    case foreignIndexTrusted = "foreign-index-trusted"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -49,6 +53,10 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .keysPurgedYoung: "a host purges the mark of a deleted key whatever its age"
         case .revocationsIgnored: "a host ignores the records that revoke a token, so that a concurrent rotation revives it"
         case .writesAtOnce: "a new or restored host accepts writes before it has caught up"
+        case .claimsIgnored: "a former member with a row in consul_nodes passes for an external host"
+        case .evidenceIgnored: "a host trusts the stored results of every member that is present"
+        case .tablesAppliedApart: "the catalog applies the checks of a commit before its services"
+        case .foreignIndexTrusted: "a blocking query waits until the host's index exceeds the client's, wherever that came from"
         }
     }
 }

@@ -1,3 +1,4 @@
+import PatinaDiscovery
 import PatinaHost
 import PatinaStore
 
@@ -34,8 +35,13 @@ extension ScenarioReader {
         guard scenario.node.machine.tombstones > .zero || !scenario.hasAbsence(beyond: .tombstones) else {
             throw top.error("fault", "an absence beyond the retention of tombstones needs disk.tombstone_retention in [node]")
         }
+        if scenario.runsServices {
+            for name in ServiceTables.names + [BuiltInTable.details.name] where !scenario.sqlTables.contains(where: { $0.name == name }) {
+                scenario.sqlTables.append(try readShape(of: name, AgentTables.ofConsul, at: [.key("fault")], &probes))
+            }
+        }
         guard !faults.isEmpty else { return }
-        for table in AgentTables.all {
+        for table in AgentTables.all where !scenario.sqlTables.contains(where: { $0.name == table.name }) {
             scenario.sqlTables.append(try readShape(of: table.name, AgentTables.all.map(\.file), at: [.key("fault")], &probes))
         }
     }

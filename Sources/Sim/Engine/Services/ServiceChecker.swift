@@ -1,0 +1,115 @@
+import PatinaDiscovery
+import PatinaHost
+import PatinaProtocol
+import PatinaSimMeasures
+
+/// Checks the two invariants of service discovery at every host (`docs/guides/availability.md`). It knows only what the faults and the
+/// clients have done, and what a host answers.
+///
+/// - An instance is served if it is healthy and its host has been reachable for the bound.
+/// - It is not served once it has been unhealthy, or its host has been unreachable, for the bound. The exception is a last known instance
+///   of a doubted host, for a limited time, in an answer that has no other.
+final class ServiceChecker {
+    static let bound = Duration.seconds(15)
+
+    var disturbances: Disturbances
+    private let findings: AgentFindings
+    private let hosts: [SimulatedHost]
+    private let services: [HostServices]
+    /// Since when each observer has served each instance only by the exception. Never iterated.
+    private var excused: [[String]: Instant] = [:]
+
+    init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices]) {
+        (self.findings, self.hosts, self.services) = (findings, hosts, services)
+        disturbances = Disturbances(hostCount: hosts.count)
+    }
+
+    private var now: Instant { findings.clock.now }
+    private func isPast(_ time: Instant, by extra: Duration = .zero) -> Bool { now - time >= Self.bound + extra }
+
+    /// The names of the hosts whose instances DNS would return; nil for an error.
+    static func answer(of catalogue: ServiceCatalogue, for service: String) -> [String]? {
+        guard catalogue.isServing else { return nil }
+        return catalogue.instances(of: catalogue.service(service), upTo: .warning) { _ in true }?
+            .filter { $0.health <= .warning }.map(\.node.name)
+    }
+
+    func check(_ catalogue: ServiceCatalogue, of observer: SimulatedHost, services names: [String]) {
+        // A host that has just started serves what it last knew.
+        guard isPast(observer.upSince), isPast(disturbances.hosts[observer.index].troubledAt) else { return }
+        for service in names {
+            let answer = Self.answer(of: catalogue, for: service)
+            let required = hosts.filter { isLive(service, on: $0, for: observer) }
+            let certain = required.filter { isPast(disturbances.hosts[$0.index].awayAt) }
+            if let missing = certain.first(where: { answer?.contains($0.name) != true }) ?? (answer?.isEmpty == false ? nil : required.first) {
+                let what = answer == nil ? "gives an error for" : "does not serve"
+                findings.violated(.liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
+            }
+            findings.outcome.liveInstances += UInt64(required.count)
+            if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
+            for host in hosts {
+                let key = [observer.name, host.name, service]
+                guard let reason = deathReason(of: service, on: host, for: observer) else { continue }
+                findings.outcome.deadInstances += 1
+                guard answer?.contains(host.name) == true else {
+                    excused[key] = nil
+                    continue
+                }
+                let since = excused[key] ?? now
+                excused[key] = since
+                if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) { continue }
+                findings.violated(.deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
+            }
+        }
+    }
+
+    /// Whether no fault has touched the two hosts or the network for the bound, apart from their disks and the host's processes.
+    private func areInTouch(_ host: SimulatedHost, _ observer: SimulatedHost) -> Bool {
+        isPast(disturbances.hosts[host.index].troubledAt) && (host === observer || isPast(disturbances.networkAt))
+    }
+
+    /// True also during a graceful restart, which must not leave an answer empty.
+    private func isLive(_ service: String, on host: SimulatedHost, for observer: SimulatedHost) -> Bool {
+        let state = disturbances.hosts[host.index]
+        guard let truth = services[host.index].instance(of: service).truth, truth.isHealthy, isPast(truth.since) else { return false }
+        guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
+            isPast(disturbances.hosts[observer.index].faultyDiskAt), observer.process?.core.controllers?.readiness.isReady == true
+        else { return false }
+        guard !isPast(state.awayAt) else { return true }
+        // The instance must have been served when the restart began.
+        let before = state.leftAt - Self.bound
+        let isQuick = state.awayAt - state.leftAt < observer.settings.availability.restartTime / 2
+        let start = state.isLeaving ? state.starts[1] : state.starts[0]
+        return isQuick && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
+    }
+
+    /// Why an instance must not be served; nil if it may be.
+    private func deathReason(of service: String, on host: SimulatedHost, for observer: SimulatedHost) -> String? {
+        let state = disturbances.hosts[host.index]
+        if host !== observer, isPast(state.reachedAt[observer.index]), isPast(state.troubledAt) || !host.isUp, !hasClone(host) {
+            return "which it has not been able to reach since \(state.reachedAt[observer.index])"
+        }
+        guard let truth = services[host.index].instance(of: service).truth, !truth.isHealthy, isPast(truth.since), areInTouch(host, observer),
+            isPast(state.starts[0])
+        else { return nil }
+        return "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)"
+    }
+
+    private func hasClone(_ host: SimulatedHost) -> Bool { hosts.contains { $0 !== host && $0.identity == host.identity } }
+
+    /// Whether the host may be restarting, may have a full disk, or may be lost in an isolation, or the observer may be out of date.
+    private func mayDoubt(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
+        let (state, settings) = (disturbances.hosts[host.index], observer.settings.availability)
+        if !isPast(state.leftAt, by: settings.restartTime) || !isPast(state.faultyDiskAt) { return true }
+        if !isPast(disturbances.hosts[observer.index].faultyDiskAt) || observer.process?.core.controllers?.readiness.isReady != true {
+            return true
+        }
+        // A doubt lasts while the members return, and one that is only suspected adds to it.
+        let lost = hosts.count { $0 !== observer && now - disturbances.hosts[$0.index].reachedAt[observer.index] > .seconds(2) }
+        let lastLoss = hosts.filter { $0 !== host }.flatMap { other in
+            let state = disturbances.hosts[other.index]
+            return [state.crashedAt, state.troubledAt]
+        }.max()
+        return lost >= 2 || !isPast(max(disturbances.networkAt, lastLoss ?? .zero), by: .seconds(20))
+    }
+}

@@ -211,6 +211,8 @@ HOST_MUTANTS = {
     "isolation-ignored": "an isolated host doubts", "gate-open": "DDL waits for the cluster", "drops-purged-alone": "no revert is purged",
     "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
     "handover-sampled": "a handover leaves nothing behind",
+    "claims-ignored": "dead instances are not served", "evidence-ignored": "dead instances are not served",
+    "tables-applied-apart": "dead instances are not served", "foreign-index-trusted": "watchers miss no change",
     "writes-at-once": "first writes wait for peers",
     "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
 }

@@ -76,18 +76,25 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
 
     private func resume(_ waiter: UInt64, _ hasHappened: Bool) { waiters.removeValue(forKey: waiter)?.resume(returning: hasHappened) }
 
-    /// Returns false if the process has ended.
-    private func suspend(_ request: (_ waiter: UInt64, _ context: any ControllerContext) -> Void) async -> Bool {
-        guard let context = running?.context else { return false }
+    private func nextWaiter() -> UInt64 {
         lastWaiter += 1
-        return await withCheckedContinuation { continuation in
-            waiters[lastWaiter] = continuation
-            request(lastWaiter, context)
+        return lastWaiter
+    }
+
+    /// Returns false if the process has ended, or if the request is not made.
+    private func suspend(_ waiter: UInt64, _ request: (any ControllerContext) -> Bool) async -> Bool {
+        await withCheckedContinuation { continuation in
+            waiters[waiter] = continuation
+            if running.map({ request($0.context) }) != true { resume(waiter, false) }
         }
     }
 
     private func perform(_ work: HostJob.Work) async -> Bool {
-        await suspend { waiter, context in context.perform(work) { [self] in run { resume(waiter, true) } } }
+        let waiter = nextWaiter()
+        return await suspend(waiter) { context in
+            context.perform(work) { [self] in run { resume(waiter, true) } }
+            return true
+        }
     }
 
     private final class Box<Value>: @unchecked Sendable { var value: Value? }
@@ -117,16 +124,17 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
     }
 
     func sleep(for duration: Duration) async -> Bool {
-        guard !Task.isCancelled, let controller = running?.controller else { return false }
-        let number = lastWaiter + 1
+        let waiter = nextWaiter()
         return await withTaskCancellationHandler {
-            await suspend { waiter, context in
+            await suspend(waiter) { context in
+                guard !Task.isCancelled, let controller = running?.controller else { return false }
                 alarms.append((now + duration, waiter))
                 context.wake(controller, at: now + duration)
+                return true
             }
         } onCancel: {
-            alarms.removeAll { $0.waiter == number }
-            resume(number, false)
+            alarms.removeAll { $0.waiter == waiter }
+            resume(waiter, false)
         }
     }
 

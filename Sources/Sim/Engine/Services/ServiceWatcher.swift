@@ -31,7 +31,8 @@ final class ServiceWatcher: @unchecked Sendable {
             if isConnected, !isWoken, now < query.until { return checkWait(at: query.catalogue) }
             query.catalogue.forget(query.number, of: topic)
             (self.query, outdatedSince) = (nil, nil)
-            if isConnected { take(from: query.catalogue, topic) }
+            // The next query comes a step later, because the client first acts on the answer.
+            if isConnected { return take(from: query.catalogue, topic) }
         }
         position = (position + 1) % catalogues.count
         guard let catalogue = catalogues[position] else { return }

@@ -9,6 +9,8 @@ struct FeatureDraw {
 
     let enabled: [String]
     let nodes: Int
+    /// The workloads go on for 35 seconds after the other faults, so that a long one can occur alone. No short retention forbids that.
+    let hasCalmPeriod: Bool
     /// The stream of the feature that is drawing.
     var random: Random
     private(set) var overrides: [String] = []
@@ -28,7 +30,8 @@ struct FeatureDraw {
         nodes = 3 + self.random.below(3)
         let hasTombstones = enabled.contains("tombstones")
         windows = hasTombstones ? [Self.warmup ... .seconds(12), .seconds(45) ... .seconds(50)] : [Self.warmup ... .seconds(27)]
-        heal = .seconds(hasTombstones ? 56 : 33)
+        hasCalmPeriod = enabled.contains("services") && !["tombstones", "keys", "dropped-tables"].contains(where: enabled.contains)
+        heal = .seconds(hasTombstones ? 56 : hasCalmPeriod ? 68 : 33)
         set("topology.nodes", "\(nodes)")
         set("run.warmup", Self.warmup)
         drain(for: .seconds(50))

@@ -81,15 +81,15 @@ extension SwarmFeature {
         for kind in ["deregister", "drain", "backend-failure"] { draw.sometimes(kind, web) }
         draw.sometimes("put", ("pairs", #"["web/port=80"]"#))
         // The bounds apply only some time after a fault, so deployments go on after the last one.
-        draw.repeatedly("random-service", every: "1s", ("services", #"["web", "api", "cache"]"#), ("to", "heal + 35s"))
-        draw.drain(for: .seconds(70))
-        // These faults are too long for the retentions of other features, and would undo the end of a removal.
-        guard !["tombstones", "keys", "dropped-tables", "removals", "audits"].contains(where: draw.has) else { return }
-        if draw.pick(true, false) { return draw.fault("restart", [("select", "node:1"), ("at", "heal + 40s")]) }
+        let end = ("to", draw.hasCalmPeriod ? "heal" : "heal + 25s")
+        draw.repeatedly("random-service", every: "1s", ("services", #"["web", "api", "cache"]"#), end)
+        guard draw.hasCalmPeriod else { return }
+        if draw.pick(true, false) { return draw.fault("restart", at: .seconds(64), [("select", "node:1")]) }
         let node = ("select", "node:\(draw.random.below(draw.nodes))")
-        draw.fault("disk-full", [node, ("at", "heal + 15s"), ("for", "30s")])
-        draw.fault("backend-failure", [node, web, ("at", "heal + 20s"), ("for", "25s")])
-        draw.settle(within: .seconds(90))
+        draw.fault("disk-full", at: .seconds(34), [node, ("for", "heal")])
+        // A disk is full only for a database that grows.
+        draw.workload("upsert", ("every", "1s"), ("row", "8KiB"), ("keys", #"{ dist = "sequential" }"#), ("from", "34s"), ("to", "42s"))
+        draw.fault("backend-failure", at: .seconds(44), [node, web, ("for", "heal")])
     }
 
     static let controllers: [SwarmFeature] = [

@@ -71,7 +71,8 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     func register(_ instance: SimulatedInstance, with check: ServiceAction.Check) {
         // A deregistration that was not acknowledged may have ended maintenance mode.
         if instance.isRegistered == nil, instance.isDrained == true { instance.isDrained = nil }
-        if instance.isRegistered != true { instance.isRegistered = nil }
+        // A new check is critical until it has run.
+        if instance.isRegistered != true || instance.checks != [check] { instance.isRegistered = nil }
         if !instance.checks.contains(check) { instance.checks.append(check) }
         request(.register(instance.definition(check)), for: instance) { (instance.checks, instance.isRegistered) = ([check], true) }
     }

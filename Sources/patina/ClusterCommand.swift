@@ -5,10 +5,10 @@ import PatinaJSON
 /// The command group `patina cluster`.
 struct Cluster: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "List or remove members, rejoin, change the cluster ID, or audit rows.",
+        commandName: "cluster", abstract: "List, remove or forget members, rejoin, change the cluster ID, or audit rows.",
         subcommands: [
             ClusterMembers.self, ClusterMembershipStates.self, ClusterRejoin.self, ClusterSetID.self, ClusterAudit.self, ClusterRemove.self,
-            ClusterRemoved.self,
+            ClusterRemoved.self, ClusterForget.self,
         ])
 }
 

@@ -78,7 +78,7 @@ import Testing
     @Test("removal plan: the admin commands survive their encoding, and bad arguments are refused")
     func encoding() throws {
         let request = HostRemovalRequest(name: "cedar", isForced: true, keys: [Self.key(1)], wait: 0)
-        for command in [AdminCommand.host(.remove(request)), .host(.listRemoved)] {
+        for command in [AdminCommand.host(.remove(request)), .host(.listRemoved), .host(.forget(name: "cedar", prunes: true))] {
             #expect(try AdminCommand(json: command.json) == command)
         }
         for fields in [#""name":"""#, #""name":"a","force":1"#, #""name":"a","keys":["x"]"#, #""name":"a","wait_secs":51"#] {

@@ -135,6 +135,11 @@ public enum AdminCommand: Hashable, Sendable {
                 throw Malformed(description: "Cluster Remove takes a name, and optionally force, up to 8 keys, and wait_secs from 0 to 50")
             }
             self = .host(order)
+        case ("Cluster.Forget", let content):
+            guard let order = AdminHostCommand(tag: "Forget", content) else {
+                throw Malformed(description: "Cluster Forget takes a name, and optionally prune")
+            }
+            self = .host(order)
         case (let name, let content) where name.hasPrefix("Quarantine."):
             guard let order = AdminQuarantineCommand(tag: String(name.dropFirst(11)), content) else {
                 throw Malformed(description: "Quarantine takes \"List\", \"Retry\", or Retry with an id")

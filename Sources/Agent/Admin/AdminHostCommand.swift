@@ -1,19 +1,25 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// An admin command that removes a host from the cluster, or lists the removed hosts (`docs/guides/hosts.md`).
+/// An admin command that removes or forgets a host, or lists the removed hosts (`docs/guides/hosts.md`).
 public enum AdminHostCommand: Hashable, Sendable {
     case remove(HostRemovalRequest)
     case listRemoved
+    case forget(name: String, prunes: Bool)
 
-    /// Returns nil unless `tag` is `Remove` or `Removed` with valid content.
+    /// Returns nil unless `tag` is `Remove`, `Removed` or `Forget` with valid content.
     init?(tag: String, _ content: JSONValue) {
         if tag == "Removed", content == .null {
             self = .listRemoved
             return
         }
-        guard tag == "Remove", let name = content["name"]?.string, !name.isEmpty,
-            case .boolean(let isForced) = content["force"] ?? .boolean(false), let texts = (content["keys"] ?? .array([])).array,
+        guard let name = content["name"]?.string, !name.isEmpty else { return nil }
+        if tag == "Forget", case .boolean(let prunes) = content["prune"] ?? .boolean(false) {
+            self = .forget(name: name, prunes: prunes)
+            return
+        }
+        guard tag == "Remove", case .boolean(let isForced) = content["force"] ?? .boolean(false),
+            let texts = (content["keys"] ?? .array([])).array,
             let wait = (content["wait_secs"] ?? .integer(Int64(AdminTableCommand.defaultWait))).integer.map(Int.init),
             AdminTableCommand.waitLimits.contains(wait)
         else { return nil }
@@ -23,11 +29,15 @@ public enum AdminHostCommand: Hashable, Sendable {
     }
 
     var json: JSONValue {
-        guard case .remove(let request) = self else { return .string("Removed") }
-        let fields = JSONValue.members(
-            ("name", .string(request.name)), ("force", .boolean(request.isForced)), ("keys", .keys(request.keys)),
-            ("wait_secs", .integer(Int64(request.wait))))
-        return .members(("Remove", fields))
+        switch self {
+        case .listRemoved: return .string("Removed")
+        case .forget(let name, let prunes): return .members(("Forget", .members(("name", .string(name)), ("prune", .boolean(prunes)))))
+        case .remove(let request):
+            let fields = JSONValue.members(
+                ("name", .string(request.name)), ("force", .boolean(request.isForced)), ("keys", .keys(request.keys)),
+                ("wait_secs", .integer(Int64(request.wait))))
+            return .members(("Remove", fields))
+        }
     }
 }
 

@@ -8,7 +8,8 @@ import PatinaStore
 /// The admin commands that remove hosts.
 extension AdminService {
     func perform(_ order: AdminHostCommand) async -> [AdminResponse] {
-        await administering { node throws(StoreError) in
+        if case .forget(let name, let prunes) = order { return await forget(name, prunes: prunes) }
+        return await administering { node throws(StoreError) in
             let removals = try await node.clusterRecords(of: .removal).compactMap { HostRemoval($0) }
             guard var status = await node.snapshot(including: [.hosts, .register]) else { throw .closed }
             // Connections show only the intermediate CAs that are in use. A removed host may have advertised the key of any other.

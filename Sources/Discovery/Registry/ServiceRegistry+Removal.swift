@@ -18,28 +18,36 @@ extension ServiceRegistry {
         if named.isEmpty, await !backend.hasKnownHost(named: name) {
             throw RegistryError("agent: No node found with name '\(name)'", .failed)
         }
-        guard try await !forget(name, hosts, prunes: prunes), named.contains(where: { $0.record.actor != backend.actor }),
+        guard try await forget(name, hosts, prunes: prunes) == nil, named.contains(where: { $0.record.actor != backend.actor }),
             leavingHosts.insert(name).inserted
         else { return }
         backend.start { await self.forgetOnceFailed(name, prunes: prunes) }
+    }
+
+    /// Like `forceLeave`, but it does not watch a member that is alive.
+    ///
+    /// - Returns: the forgotten members; nil if every member with this name may be alive.
+    package func forgetDeparted(_ name: String, prunes: Bool) async throws(RegistryError) -> [MemberRecord]? {
+        guard let hosts = await backend.hosts() else { throw RegistryError("shutting down", .failed) }
+        return try await forget(name, hosts, prunes: prunes)
     }
 
     private func forgetOnceFailed(_ name: String, prunes: Bool) async {
         defer { leavingHosts.remove(name) }
         let deadline = backend.now + Self.failureTimeout
         while backend.now < deadline, await backend.sleep(for: Self.failureCheckInterval), !isEnding, let hosts = await backend.hosts() {
-            do throws(RegistryError) { if try await forget(name, hosts, prunes: prunes) { return } } catch {
+            do throws(RegistryError) { if try await forget(name, hosts, prunes: prunes) != nil { return } } catch {
                 return backend.log(.warning, "force-leave failed", ["host": name, "reason": "\(error)"])
             }
         }
     }
 
-    /// Returns false if every member with this name is present.
-    private func forget(_ name: String, _ hosts: [HostReport], prunes: Bool) async throws(RegistryError) -> Bool {
+    /// Returns nil if every member with this name is present.
+    private func forget(_ name: String, _ hosts: [HostReport], prunes: Bool) async throws(RegistryError) -> [MemberRecord]? {
         let members = hosts.map(\.member).filter { $0.member.attributes.host == name }
         // Right after this agent has restarted, a live member is listed as down until it is heard from.
         let departed = members.filter { !$0.member.state.isPresent && $0.standing != .unheard }.map(\.member)
-        guard members.isEmpty || !departed.isEmpty else { return false }
+        guard members.isEmpty || !departed.isEmpty else { return nil }
         await claimAgentNames()
         let removals = departed.map { member in
             HostRemoval(
@@ -50,7 +58,7 @@ extension ServiceRegistry {
             throw RegistryError("\(error)", .failed)
         }
         if prunes { try await deleteRows(of: name, where: "true", unlessHeldByOtherThan: departed.map(\.record.actor)) }
-        return true
+        return departed.map(\.record)
     }
 
     /// Deletes the rows of the hosts that were removed for good, unless a successor has their name or has written under it.
@@ -80,14 +88,17 @@ extension ServiceRegistry {
         }
     }
 
+    package func hasRows(of name: String) async throws(RegistryError) -> Bool {
+        for table in ["consul_services", "consul_checks", "consul_nodes", "consul_details"] {
+            if try await !select("SELECT 1 FROM \(table) WHERE node = ? LIMIT 1", [.text(name)]).isEmpty { return true }
+        }
+        return false
+    }
+
     /// Does nothing if another member has the name, or may have it because its attributes have not arrived yet.
     private func deleteRows(of name: String, where condition: String, unlessHeldByOtherThan gone: [ActorID]) async throws(RegistryError) {
         // A write would create the tables.
-        var hasRows = false
-        for table in ["consul_services", "consul_checks", "consul_nodes", "consul_details"] where !hasRows {
-            hasRows = try await !select("SELECT 1 FROM \(table) WHERE node = ? LIMIT 1", [.text(name)]).isEmpty
-        }
-        guard hasRows else { return }
+        guard try await hasRows(of: name) else { return }
         // The protocol's view is asked, because `__patina_members` withholds the name of a successor at first.
         guard let members = await backend.hosts()?.map(\.member.member) else { return }
         let others = members.filter { $0.state.isPresent || !gone.contains($0.record.actor) }

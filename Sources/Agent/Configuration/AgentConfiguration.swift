@@ -5,6 +5,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaRuntime
+import PatinaServices
 import PatinaStore
 import PatinaTemplates
 import PatinaWeb
@@ -252,6 +253,8 @@ public struct AgentConfiguration: Sendable {
         }
         /// The settings of the DNS server. Their datacenter also applies to the Consul API.
         public var dnsSettings = DNSSettings()
+        /// This host's address and metadata in the catalog.
+        var node = NodeDefinition()
 
         /// Whether any listener needs the service catalog.
         var areOffered: Bool { consul != nil || dns != nil }

@@ -99,6 +99,16 @@ struct ConfigurationReader {
         return result
     }
 
+    /// A table of strings, which may be empty.
+    func texts(_ key: String) throws(ConfigurationError) -> [(key: String, value: String)] {
+        guard let value = value(key) else { return [] }
+        guard case .table(let table) = value else { throw invalid(key, value, "a table: { name = \"text\" }") }
+        return try table.entries.map { entry throws(ConfigurationError) in
+            guard let text = entry.value.writtenText else { throw invalid("\(key).\(entry.key)", entry.value, "a quoted string") }
+            return (entry.key, text)
+        }
+    }
+
     /// Reads origins and normalizes them as browsers send them.
     func origins(_ key: String) throws(ConfigurationError) -> [String]? {
         try strings(key)?.map { String($0.hasSuffix("/") ? $0.dropLast() : $0[...]).lowercased() }

@@ -25,6 +25,7 @@ enum KnownKeys {
             key("api.consul"), key("api.dns"), key("api.pg"), key("api.pg.tls"), key("gossip.compression"), key("telemetry.prometheus"),
             key("api.dns.service_ttl.*"), key("api.dns.soa.*"), key("gossip.tls.client"), key("template.limits.*"), key("consul.client"),
             key("consul.client.tls"), key("reaper.tables.*"), key("reaper.tables.*.retention"), key("reaper.tables.*.match_filter"),
+            key("consul.node_meta.*"),
         ]
 
     private static let accepted: [Key] =

@@ -1,7 +1,31 @@
 import PatinaProtocol
+import PatinaServices
 
-/// The configuration keys of the Consul API and the DNS server.
+/// The configuration keys of the Consul API, the DNS server and this host's entry in the catalog.
 enum ServiceSettings {
+    static let node: [Setting] = [
+        Setting(
+            "consul.node_address", ours: true, "\"192.0.2.10\"", fallback: "the gossip address",
+            "this host's [address in the catalog](../guides/service-discovery.md#host-address-and-metadata), which its services use "
+                + "unless they have their own: an IP address or a host name, without a port"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            guard let text = try reader.string(key) else { return }
+            guard let address = NodeDefinition.address(text) else {
+                throw reader.invalid(key, .string(text), "an IP address or host name that clients can reach, without a port")
+            }
+            new.services.node = NodeDefinition(address: address, meta: new.services.node.meta)
+        },
+        Setting(
+            "consul.node_meta", ours: true, "{ rack = \"r1\" }", fallback: "none",
+            "this host's metadata in the catalog, up to 64 pairs. A key has up to 128 letters, digits, `-` and `_`, and does not start "
+                + "with `consul-`. A value has up to 512 bytes"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            let meta = try reader.texts(key).map { MetaEntry($0.key, $0.value) }
+            do throws(RegistryError) { try NodeDefinition.validate(meta: meta) } catch { throw reader.unusable(key, error.description) }
+            new.services.node = NodeDefinition(address: new.services.node.address, meta: meta)
+        },
+    ]
+
     static let consul: [Setting] = [
         Setting(
             "api.consul.addr", ours: true, sampled: true, "\"127.0.0.1:8500\"", fallback: "none (disabled)",

@@ -65,7 +65,7 @@ struct AgentListeners: Sendable {
         let discovery = NodeDiscoveryHost(node, host: name, logger: log.logger(label: "patina.services")) { node.report($0) }
         let registry = ServiceRegistry(
             discovery, host: name, files: RegistrationFile(database: configuration.database.path).files,
-            syncsConsul: configuration.consul.isCopied)
+            syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
         // Peers wait for this before they trust the host's services, and so does its own catalog.
         await registry.restore()
         let reload = ConfigurationReload(file: file, configuration, node: node)

@@ -74,25 +74,13 @@ public struct ServiceDefinition: Hashable, Sendable {
 
     private static func meta(_ value: JSONValue) throws(RegistryError) -> [MetaEntry] {
         guard case .object(let members) = value else { return [] }
-        guard members.count <= 64 else {
-            throw RegistryError("Invalid Service Meta: Node metadata cannot contain more than 64 key/value pairs")
-        }
-        var entries: [MetaEntry] = []
-        for member in members {
-            let text = member.value.string ?? ""
-            func fault(_ reason: String) -> RegistryError {
-                RegistryError("Invalid Service Meta: Couldn't load metadata pair ('\(member.key)', '\(text)'): \(reason)")
-            }
-            guard !member.key.isEmpty, member.key.utf8.allSatisfy(isKeyLetter) else { throw fault("Key contains invalid characters") }
-            guard member.key.utf8.count <= 128 else { throw fault("Key is too long (limit: 128 characters)") }
-            guard text.utf8.count <= 512 else { throw fault("Value is too long (limit: 512 characters)") }
-            entries.append(MetaEntry(member.key, text))
+        guard members.count <= MetaEntry.countLimit else { throw RegistryError("Invalid Service Meta: \(MetaEntry.countFault)") }
+        let entries = members.map { MetaEntry($0.key, $0.value.string ?? "") }
+        for entry in entries {
+            guard let fault = entry.fault else { continue }
+            throw RegistryError("Invalid Service Meta: Couldn't load metadata pair ('\(entry.key)', '\(entry.value)'): \(fault)")
         }
         return entries.sorted { $0.key.utf8.lexicographicallyPrecedes($1.key.utf8) }
-    }
-
-    private static func isKeyLetter(_ byte: UInt8) -> Bool {
-        (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
     }
 }
 

@@ -33,6 +33,12 @@ final class ServiceJournal: Sendable {
     /// A definition, or nil for a removal.
     typealias Entry = (key: Key, value: JSONValue?)
 
+    /// A row of `consul_nodes`.
+    struct NodeRow: Hashable, Sendable {
+        var name: String
+        var node: NodeDefinition
+    }
+
     private struct Contents {
         /// The definitions, as JSON.
         var entries: [Key: [UInt8]] = [:]
@@ -42,6 +48,7 @@ final class ServiceJournal: Sendable {
         var hasCopies = false
         /// Whether another host was using the current name at the last check.
         var isShared = false
+        var nodeRows: [NodeRow] = []
         /// The total size of `entries`.
         var entryBytes = 0
         /// The file's size after this process last wrote it; nil if it must be rewritten.
@@ -68,7 +75,7 @@ final class ServiceJournal: Sendable {
         var found: [Key: JSONValue] = [:]
         var reader = JSONReader(bytes)
         var (documentBytes, isCut, hosts, hasCopies) = (0, false, [] as [String], false)
-        var isShared = false
+        var (isShared, nodeRows) = (false, [] as [NodeRow])
         while let start = bytes[reader.position...].firstIndex(where: { !Self.isSpace($0) }) {
             let document: JSONValue
             do throws(JSONError) { document = try JSONValue(&reader) } catch {
@@ -83,9 +90,11 @@ final class ServiceJournal: Sendable {
             if let names = document["hosts"]?.array { hosts = names.compactMap(\.string) }
             if let copies = document["copies"] { hasCopies = copies == .boolean(true) }
             if let shared = document["shared"] { isShared = shared == .boolean(true) }
+            if let nodes = document["nodes"]?.array { nodeRows = nodes.map(Self.nodeRow) }
             if documentBytes == 0 { documentBytes = reader.position }
         }
-        contents.withLock { [hosts, hasCopies, isShared] contents in
+        contents.withLock { [hosts, hasCopies, isShared, nodeRows] contents in
+            contents.nodeRows = nodeRows
             (contents.hosts, contents.hasCopies, contents.isShared) = (hosts, hasCopies, isShared)
             contents.entries = found.mapValues { $0.json() }
             contents.entryBytes = contents.entries.values.reduce(0) { $0 + $1.count }
@@ -101,6 +110,11 @@ final class ServiceJournal: Sendable {
         return names.lazy.compactMap { value[$0]?.string }.first { !$0.isEmpty } ?? ""
     }
 
+    private static func nodeRow(_ value: JSONValue) -> NodeRow {
+        let node = NodeDefinition(address: value["address"]?.string ?? "", meta: MetaEntry.list(json: value["meta"]?.json() ?? []))
+        return NodeRow(name: value["name"]?.string ?? "", node: node)
+    }
+
     private static func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || 0x09...0x0D ~= byte }
 
     /// The names under which this host may have rows.
@@ -109,6 +123,8 @@ final class ServiceJournal: Sendable {
     var hasCopies: Bool { contents.withLock { $0.hasCopies } }
     /// Whether another host was using the current name at the last check.
     var isShared: Bool { contents.withLock { $0.isShared } }
+    /// The rows that this agent has written from its configuration, and that may still exist.
+    var nodeRows: [NodeRow] { contents.withLock { $0.nodeRows } }
 
     // MARK: Writing
 
@@ -118,6 +134,16 @@ final class ServiceJournal: Sendable {
             guard (contents.hosts, contents.hasCopies, contents.isShared) != (hosts, hasCopies, isShared) else { return }
             (contents.hosts, contents.hasCopies, contents.isShared) = (hosts, hasCopies, isShared)
             if contents.fileBytes != nil || !contents.entries.isEmpty || hasCopies || isShared { try replace(&contents) }
+        }
+    }
+
+    /// Stores the rows durably. After a failure, `nodeRows` is unchanged.
+    func write(nodeRows: [NodeRow]) throws(FileFailure) {
+        try contents.withLock { contents throws(FileFailure) in
+            var new = contents
+            new.nodeRows = nodeRows
+            try replace(&new)
+            contents = new
         }
     }
 
@@ -202,6 +228,10 @@ final class ServiceJournal: Sendable {
             bytes.append(UInt8(ascii: "]"))
         }
         bytes += Array(",\n\"hosts\":".utf8) + JSONValue.array(contents.hosts.map { .string($0) }).json()
+        let nodes = contents.nodeRows.map {
+            JSONValue.members(("name", .string($0.name)), ("address", .string($0.node.address)), ("meta", $0.node.metaDocument))
+        }
+        if !nodes.isEmpty { bytes += Array(",\n\"nodes\":".utf8) + JSONValue.array(nodes).json() }
         if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
         try file.replace(with: bytes, isDurable: true)

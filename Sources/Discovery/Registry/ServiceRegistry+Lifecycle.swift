@@ -43,6 +43,7 @@ extension ServiceRegistry {
     private func runRound() async -> Duration {
         await reap(at: backend.now)
         await checkHostNames()
+        await reconcileOwnNode()
         await reconcileRows()
         await markUnregistered(isDue: hasNamesakes == true)
         await reconcileDetails(knowsMembers: backend.availability.current.isCurrent)

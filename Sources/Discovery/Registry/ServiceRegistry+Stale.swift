@@ -17,6 +17,7 @@ extension ServiceRegistry {
     package func prepare() async {
         await open()
         await checkHostNames()
+        await reconcileOwnNode()
         await reconcileRows()
         await markUnregistered(isDue: true)
         await claimAgentNames()

@@ -73,6 +73,10 @@ public actor ServiceRegistry {
     let rounds: Rounds
     /// Whether this agent syncs services from a local Consul agent.
     let syncsConsul: Bool
+    let ownNode: NodeDefinition
+    var nodeCorrections = CorrectionBackoff()
+    /// The log says that `ownNode` waits for the upgrade of other members.
+    var hasLoggedNodeDelay = false
     /// The full definitions. Readable from any thread.
     public nonisolated let given = RegisteredDefinitions()
     /// Health problems to report. Readable from any thread.
@@ -122,12 +126,17 @@ public actor ServiceRegistry {
     /// - Parameters:
     ///   - host: the name of this host in the tables.
     ///   - syncsConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
-    package init(_ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool = false) {
-        self.init(backend, host: host, files: files, syncsConsul: syncsConsul, rounds: Rounds())
+    ///   - node: this host's address and metadata. Once they are no longer given, their row is deleted.
+    package init(
+        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool = false, node: NodeDefinition = NodeDefinition()
+    ) {
+        self.init(backend, host: host, files: files, syncsConsul: syncsConsul, node: node, rounds: Rounds())
     }
 
-    init(_ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, rounds: Rounds) {
-        (self.backend, self.rounds, self.syncsConsul, executor) = (backend, rounds, syncsConsul, backend.executor)
+    init(
+        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, node: NodeDefinition = NodeDefinition(), rounds: Rounds
+    ) {
+        (self.backend, self.rounds, self.syncsConsul, ownNode, executor) = (backend, rounds, syncsConsul, node, backend.executor)
         rows = ServiceRows(host: host) { backend.wall }
         (journal, timesFile) = (ServiceJournal(files.definitions), files.times)
     }

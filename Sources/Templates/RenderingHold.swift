@@ -10,23 +10,37 @@ enum RenderingHold: Hashable {
     case notSynced
     /// The agent has just restarted or may be isolated. This holds a template that reads the members table and already has a file.
     case membersInDoubt
+    /// The agent has not caught up since it started, cannot store what it receives, or was removed. This holds a template that reads keys
+    /// and already has a file.
+    case outOfDate
 
     /// How often a held template asks again.
     static let pollInterval = Duration.milliseconds(100)
     /// How long a single rendering waits for a hold to end.
     static let onceTimeout = Duration.seconds(15)
 
-    /// Asks the agent. Returns nil also if it does not tell: an older agent cannot, and any other failure shows in the queries.
-    init?(asking client: AgentClient) {
-        guard let state = try? client.wait(for: .availability) else { return nil }
-        guard !state.hasSynced || state.doubtsMembers else { return nil }
-        self = state.hasSynced ? .membersInDoubt : .notSynced
+    /// The holds that the agent's state calls for. There are none if it does not tell: an older agent cannot, and any other failure shows
+    /// in the queries.
+    static func all(asking client: AgentClient) -> [RenderingHold] {
+        guard let state = try? client.wait(for: .availability) else { return [] }
+        guard state.hasSynced else { return [.notSynced] }
+        return (state.doubtsMembers ? [.membersInDoubt] : []) + (state.isOutOfDate ? [.outOfDate] : [])
     }
+
+    /// The holds that apply to a template because it runs this query.
+    fileprivate static func all(affecting statement: Statement) -> [RenderingHold] {
+        let sql = statement.sql.lowercased()
+        let readsMembers = sql.contains("__patina_members") || sql.contains("__corro_members")
+        return (readsMembers ? [.membersInDoubt] : []) + (sql.contains("consul_kv") ? [.outOfDate] : [])
+    }
+
+    func lasts(at client: AgentClient) -> Bool { Self.all(asking: client).contains(self) }
 
     func description(of destination: String) -> String {
         switch self {
         case .notSynced: "the agent has not synced with its cluster yet, so \(destination) is left alone; `patina status` shows why"
         case .membersInDoubt: "the agent is not sure which members are alive, so \(destination) is left alone until it is"
+        case .outOfDate: "the agent's copy of the keys may be out of date, so \(destination) is left alone; `patina status` shows why"
         }
     }
 }
@@ -40,7 +54,10 @@ final class GuardedRenderer: TemplateDatabase {
 
     private let client: AgentClient
     private let database: any TemplateDatabase
-    private var readsMembers = false
+    /// The holds that the queries of this rendering are subject to.
+    private var affecting: Set<RenderingHold> = []
+    /// The last rendering failed while the agent was out of date, as `service` does if it finds no healthy instance then.
+    private var failedWhileOutOfDate = false
     /// The last rendering ended without any doubt, so the next need not ask before it starts.
     private var wasCertain = false
 
@@ -50,23 +67,34 @@ final class GuardedRenderer: TemplateDatabase {
     }
 
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
-        if !readsMembers {
-            let sql = statement.sql.lowercased()
-            readsMembers = sql.contains("__patina_members") || sql.contains("__corro_members")
-        }
+        affecting.formUnion(RenderingHold.all(affecting: statement))
         return try database.rows(of: statement, within: budget)
     }
 
     /// Call `TemplateRenderer.load` first.
     func render(_ renderer: TemplateRenderer, print: @escaping (String) -> Void) throws(TemplateError) -> Outcome {
-        let before = wasCertain ? nil : RenderingHold(asking: client)
-        (wasCertain, readsMembers) = (false, false)
-        if before == .notSynced { return .held(.notSynced) }
-        let text = try renderer.render(from: self, print: print)
-        let after = RenderingHold(asking: client)
-        wasCertain = after == nil
-        guard let hold = after ?? before else { return .text(text) }
-        return hold == .notSynced || (readsMembers && TemplateOutput(renderer.rule).present != nil) ? .held(hold) : .text(text)
+        let before = wasCertain ? [] : RenderingHold.all(asking: client)
+        (wasCertain, affecting, failedWhileOutOfDate) = (false, [], false)
+        if before.contains(.notSynced) { return .held(.notSynced) }
+        func applies(_ hold: RenderingHold) -> Bool {
+            hold == .notSynced || (affecting.contains(hold) && TemplateOutput(renderer.rule).present != nil)
+        }
+        let text: String
+        do throws(TemplateError) { text = try renderer.render(from: self, print: print) } catch {
+            failedWhileOutOfDate = before.contains(.outOfDate) || RenderingHold.outOfDate.lasts(at: client)
+            // The template may have failed for a key that has not arrived yet.
+            guard failedWhileOutOfDate, applies(.outOfDate) else { throw error }
+            return .held(.outOfDate)
+        }
+        let after = RenderingHold.all(asking: client)
+        wasCertain = after.isEmpty
+        return (after + before).first(where: applies).map { .held($0) } ?? .text(text)
+    }
+
+    /// Whether the agent has caught up since a rendering failed, so that a retry need not wait for its backoff.
+    var hasAgentRecovered: Bool {
+        guard failedWhileOutOfDate, let state = try? client.wait(for: .availability) else { return false }
+        return !state.isOutOfDate
     }
 
     /// Waits a limited time for a hold to end.
@@ -76,7 +104,7 @@ final class GuardedRenderer: TemplateDatabase {
             switch try render(renderer, print: print) {
             case .text(let text): return text
             case .held(let hold):
-                while RenderingHold(asking: client) == hold {
+                while hold.lasts(at: client) {
                     guard Instant.now < deadline else {
                         throw TemplateError(hold.description(of: renderer.rule.destination), isTemporary: true)
                     }

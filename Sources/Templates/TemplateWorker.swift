@@ -108,7 +108,7 @@ public final class TemplateWorker: Sendable {
                 wait(during: hold)
                 continue
             }
-            waitForChange(renderer, &output, &looks, retry) { [editNotice, report] in
+            waitForChange(renderer, guarded, &output, &looks, retry) { [editNotice, report] in
                 guard !reported.contains(editNotice) else { return }
                 reported.append(editNotice)
                 report(editNotice)
@@ -126,7 +126,7 @@ public final class TemplateWorker: Sendable {
                 reportAt = nil
                 report(.warned(hold.description(of: rule.destination)))
             }
-        } while !wakeup.isOver && RenderingHold(asking: client) == hold
+        } while !wakeup.isOver && hold.lasts(at: client)
     }
 
     private var editNotice: TemplateEvent {
@@ -145,8 +145,8 @@ public final class TemplateWorker: Sendable {
     ///   - retry: when to continue regardless, after a failure.
     ///   - noteEdit: called while the destination has external edits.
     private func waitForChange(
-        _ renderer: TemplateRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationPoller, _ retry: Instant?,
-        noteEdit: () -> Void
+        _ renderer: TemplateRenderer, _ guarded: GuardedRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationPoller,
+        _ retry: Instant?, noteEdit: () -> Void
     ) {
         while !wakeup.isOver {
             let look = Instant.now + Self.pollInterval
@@ -157,7 +157,7 @@ public final class TemplateWorker: Sendable {
             }
             if renderer.hasChangedFiles { return }
             if let retry {
-                if Instant.now >= retry { return }
+                if Instant.now >= retry || guarded.hasAgentRecovered { return }
             } else if looks.findsMove(at: .now, { output.hasMoved() }) {
                 return
             }

@@ -19,7 +19,8 @@ struct KeyValueCommand: ParsableCommand {
 struct KeyValueGet: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "get", abstract: "Print the value of a key.",
-        discussion: "In a pipe, the output is exactly the value, without a final newline. The exit code is 1 if the key does not exist.")
+        discussion: "In a pipe, the output is exactly the value, without a final newline. The exit code is 1 if the key does not exist, "
+            + "or if the agent is out of date and cannot tell.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
@@ -225,15 +226,20 @@ extension AgentClient {
 
     /// Runs a query of `KeyValueTable`. The cell is nil if the query selects only keys.
     fileprivate func forEachKey(of query: Statement, _ body: ([UInt8], KeyValueCell?) -> Void) throws {
-        var code: ErrorCode?
-        do throws(AgentClientError) {
-            let rows = try rows(of: query, timeout: nil, code: &code)
-            while let row = try rows.next() {
-                if case .text(let key)? = row.first { body(key, row.dropFirst().first.flatMap { KeyValueCell(stored: $0) }) }
+        try refusingUncertainAbsence(of: "such a key") {
+            var (code, isFound) = (nil as ErrorCode?, false)
+            do throws(AgentClientError) {
+                let rows = try rows(of: query, timeout: nil, code: &code)
+                while let row = try rows.next() {
+                    guard case .text(let key)? = row.first else { continue }
+                    isFound = true
+                    body(key, row.dropFirst().first.flatMap { KeyValueCell(stored: $0) })
+                }
+            } catch {
+                // The first write creates the table.
+                if code != .noSuchTable { throw Failure(error) }
             }
-        } catch {
-            // The first write creates the table.
-            if code != .noSuchTable { throw Failure(error) }
+            return isFound
         }
     }
 }

@@ -184,6 +184,21 @@ extension GlobalOptions {
     }
 }
 
+extension AgentClient {
+    /// Runs a read, and fails if it finds nothing at an agent that may lack rows.
+    ///
+    /// - Parameter read: returns whether it has found anything.
+    func refusingUncertainAbsence(of subject: String, _ read: () throws -> Bool) throws {
+        func isOutOfDate() -> Bool { (try? wait(for: .availability))?.isOutOfDate == true }
+        // The agent may catch up, or fall behind, during the read.
+        let wasOutOfDate = isOutOfDate()
+        guard try !read(), wasOutOfDate || isOutOfDate() else { return }
+        throw Failure(
+            "the agent's data may be out of date, so it cannot tell whether \(subject) exists: retry later or on another host, or run "
+                + "`patina status` to see why")
+    }
+}
+
 extension Failure {
     /// Shows the agent's error message without the request, which the user has just typed.
     init(_ error: AgentClientError) {

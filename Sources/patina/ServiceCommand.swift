@@ -183,7 +183,8 @@ struct ServiceReport: ParsableCommand {
 struct ServiceList: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the services of all hosts with their health.",
-        discussion: "Each line is one instance: name, health, host, address, port and tags.")
+        discussion: "Each line is one instance: name, health, host, address, port and tags. The health is passing or warning if DNS "
+            + "returns the instance, unknown if DNS returns an error for its service, and otherwise critical.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
     @OptionGroup(title: "Authentication options", isInUsage: false) var authentication: BearerTokenOptions
@@ -196,41 +197,68 @@ struct ServiceList: ParsableCommand {
     /// SQLite's error in a cluster that has never had a service.
     private static let withoutTables = "no such table: consul_services"
 
-    /// Approximates the agent's service catalogue in SQL.
+    /// `__patina_services` omits the instances of hosts that have left, and addresses that are invalid, so it only supplies the health.
     private static let query = """
-        SELECT s.name,
-            CASE WHEN m.state IS NULL AND n.node IS NULL OR m.state IN ('down', 'left') THEN 'critical' ELSE (
-                SELECT CASE WHEN max(c.status = 'critical') THEN 'critical' WHEN max(c.status = 'warning') THEN 'warning' ELSE 'passing' END
-                FROM consul_checks AS c WHERE c.node = s.node AND c.service_id IN (s.id, '')) END,
-            s.node, coalesce(nullif(s.address, ''), nullif(n.address, ''), m.address, ''), s.port, s.tags
+        SELECT s.node, s.id, s.name, coalesce(nullif(s.address, ''), nullif(n.address, ''), m.address, ''), s.port, s.tags
         FROM consul_services AS s LEFT JOIN consul_nodes AS n ON n.node = s.node
             LEFT JOIN (SELECT host, min(state) AS state, address FROM __patina_members GROUP BY host) AS m ON m.host = s.node
         WHERE ?1 = '[]' OR lower(s.name) IN (SELECT lower(value) FROM json_each(?1)) ORDER BY s.name, s.node, s.id
         """
+    private static let servedQuery = "SELECT node, id, status FROM __patina_services WHERE healthy"
 
     func run() throws {
+        let agent = try global.syncedClient(authentication)
         do {
-            let wanted = JSONValue.array(names.map { .string($0) }).json()
-            let agent = try global.syncedClient(authentication)
-            let rows = try agent.rows(of: Statement(Self.query, .positional([.text(wanted)])), timeout: nil)
+            var instances: [[String]] = []
+            try agent.refusingUncertainAbsence(of: "such a service") {
+                let wanted = JSONValue.array(names.map { .string($0) }).json()
+                do { instances = try Self.rows(of: Statement(Self.query, .positional([.text(wanted)])), at: agent) } catch {
+                    guard case .refused(_, _, Self.withoutTables)? = error as? AgentClientError else { throw error }
+                }
+                return !instances.isEmpty
+            }
+            let health = try Self.health(of: instances, at: agent)
             var printer = format.form.map { RowPrinter($0, columns: Self.columns) }
-            defer { printer?.finish() }
-            while let row = try rows.next() {
-                let texts = row.map(Self.text)
+            for (texts, health) in zip(instances, health) {
                 let address = Self.withoutPort(texts[3])
                 let tags = (try? JSONValue(json: Array(texts[5].utf8))) ?? .array([])
                 let words = (tags.array ?? []).compactMap(\.string).joined(separator: ",")
-                if printer == nil { Output.record(texts[0], texts[1], texts[2], address, texts[4], words) }
-                let cells = [texts[0], texts[1], texts[2], address].map(JSONValue.string)
+                if printer == nil { Output.record(texts[2], health, texts[0], address, texts[4], words) }
+                let cells = [texts[2], health, texts[0], address].map(JSONValue.string)
                 printer?.add(cells + [.integer(Int64(texts[4]) ?? 0), format.isChosen ? tags : .string(words)])
             }
-        } catch AgentClientError.refused(_, _, let reason) where reason == Self.withoutTables {
-            var printer = format.form.map { RowPrinter($0, columns: Self.columns) }
             printer?.finish()
         } catch let error as AgentClientError {
             throw Failure(error)
         }
         Output.flush()
+    }
+
+    /// The health of each row of `query`, from the catalog that answers DNS.
+    private static func health(of instances: [[String]], at agent: AgentClient) throws -> [String] {
+        // An agent without DNS and the Consul API loads its catalog only on demand.
+        guard !instances.isEmpty else { return [] }
+        func served(_ name: String) throws -> [[String]] {
+            try rows(of: Statement(servedQuery + " AND name = ?", .positional([.text(name)])), at: agent)
+        }
+        var (found, unknown) = ([[String]](), Set<String>())
+        do { found = try rows(of: Statement(servedQuery), at: agent) } catch AgentClientError.refused(_, 503, _) {
+            // One service whose hosts are in doubt fails that query, but must not hide the others. If the fault is with the agent itself,
+            // a query for no service fails too.
+            _ = try served("")
+            for name in Set(instances.map { $0[2] }) {
+                do { found += try served(name) } catch AgentClientError.refused(_, 503, _) { unknown.insert(name) }
+            }
+        }
+        let statuses = Dictionary(found.map { ($0.prefix(2), $0[2]) }) { first, _ in first }
+        return instances.map { statuses[$0.prefix(2)] ?? (unknown.contains($0[2]) ? "unknown" : "critical") }
+    }
+
+    private static func rows(of statement: Statement, at agent: AgentClient) throws -> [[String]] {
+        let rows = try agent.rows(of: statement, timeout: nil)
+        var all: [[String]] = []
+        while let row = try rows.next() { all.append(row.map(text)) }
+        return all
     }
 
     private static func text(_ value: Value) -> String {

@@ -145,7 +145,7 @@ def test_terminal(workspace: Workspace) -> None:
     check_equal(run([*command, "query", sql]).stdout, "web\x1b[2J\né\t|10.0.0.1\n10.9.9.9\x9b\u202e\n", "a query into a pipe")
     cells = on_terminal(["env", "COLUMNS=200", *command, "query", sql]).splitlines()[2].split()
     check_equal(cells, ["web\\u{1b}[2J\\u{a}é\\u{9}", "10.0.0.1\\u{a}10.9.9.9\\u{9b}\\u{202e}"], "a query on a terminal")
-    line = "web\\u{1b}[2J\tpassing\thub\t10.0.0.1\\u{a}10.9.9.9\\u{9b}\\u{202e}\t80\t\n"
+    line = "web\\u{1b}[2J\tcritical\thub\t10.0.0.1\\u{a}10.9.9.9\\u{9b}\\u{202e}\t80\t\n"
     check_equal(run([*command, "service", "list"]).stdout, line, "the list")
     shown = on_terminal([*command, "service", "list", "--json"])
     check_equal(json.loads(shown)["name"], "web\x1b[2J", "JSON on a terminal")

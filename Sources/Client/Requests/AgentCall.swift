@@ -183,13 +183,17 @@ extension AgentCall<Bool> {
 package struct AgentAvailability: Hashable, Sendable {
     package var hasSynced: Bool
     package var doubtsMembers: Bool
+    /// The agent may lack rows that its peers have, so an empty answer proves nothing.
+    package var isOutOfDate: Bool
 }
 
 extension AgentCall<AgentAvailability> {
-    /// Agents up to 0.2.0 send neither field.
+    /// A field that an older agent does not send counts as no doubt.
     package static var availability: AgentCall {
         AgentCall(request: .success(.get("/v1/ready", ["details=true"]))) {
-            AgentAvailability(hasSynced: $0["synced"] != .boolean(false), doubtsMembers: $0["members_in_doubt"] == .boolean(true))
+            AgentAvailability(
+                hasSynced: $0["synced"] != .boolean(false), doubtsMembers: $0["members_in_doubt"] == .boolean(true),
+                isOutOfDate: $0["out_of_date"] == .boolean(true))
         }
     }
 }

@@ -128,7 +128,11 @@ extension Route {
         "/v1/ready", .harmless, lane: .status, needs: .anyToken,
         get: Operation(
             "Check whether the node has caught up since it started",
-            parameters: [.init("details", "Also tell whether the node has synced or is isolated, always with 200", #""type": "boolean""#)],
+            parameters: [
+                .init(
+                    "details", "Also tell whether the node has synced, is isolated or is out of date, always with 200",
+                    #""type": "boolean""#)
+            ],
             responses: ["200": .ready, "503": .ready]
         ) { api, call in
             // Every template asks for the details, which are at hand and so need no place among the concurrent requests.

@@ -63,17 +63,17 @@ extension ServiceRegistry {
     }
 
     private func found(_ result: CheckResult, of id: String) async {
-        guard let check = checks[id]?.definition else { return }
-        // The thresholds protect the present status, and a stale one deserves no protection.
-        let isFirst = backlog.unverified.contains(id) && checks[id]?.found == nil
-        guard let settled = checks[id]?.streak.count(result, of: check) ?? (isFirst ? firstResult(result, of: id) : nil) else { return }
-        try? await take(settled, of: id)
-    }
-
-    /// One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
-    private func firstResult(_ result: CheckResult, of id: String) -> CheckResult? {
-        guard result.status < .critical, let stored = checks[id]?.result, stored.status >= .critical else { return result }
-        return stored
+        guard let check = checks[id] else { return }
+        let (isFirst, isCritical) = (backlog.unverified.contains(id) && check.found == nil, check.result.status >= .critical)
+        var settled = checks[id]?.streak.count(result, of: check.definition)
+        if result.status >= .critical {
+            // The thresholds for failures protect a healthy status, unless it is stale.
+            if isFirst || isCritical { settled = result }
+        } else if isFirst, settled == nil {
+            // One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
+            settled = isCritical ? check.result : result
+        }
+        if let settled { try? await take(settled, of: id) }
     }
 
     /// - Parameter isReported: a client is waiting for the result to become visible.

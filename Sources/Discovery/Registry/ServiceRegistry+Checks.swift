@@ -85,9 +85,8 @@ extension ServiceRegistry {
         guard let check = checks[id] else { return }
         // A write in progress is about to change what the table holds.
         guard isBusy(check.definition.serviceID) || check.isChange(result, at: backend.now) else { return settle(id) }
-        let isWorse = result.status > check.written?.status ?? .passing
-        let watch = isWorse ? backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteUnstored(id) } } : nil
-        defer { watch?.cancel() }
+        let watch = backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteUnstored(id) } }
+        defer { watch.cancel() }
         if backlog.unstored[id] != nil { noteUnstored(id) }
         try await store(id, isShown: isReported)
     }

@@ -3,7 +3,7 @@ import PatinaProtocol
 
 /// What keeps the stored results of this host's checks from being current.
 struct CheckBacklog {
-    /// The checks whose result from before the start is stale, and that have no new one in the table.
+    /// The checks whose result from before the start is stale, and that have no new one in the table or in `unstored`.
     var unverified: Set<String> = []
     /// The checks whose latest result could not be stored, or is taking long, and whether that result is worse than the stored one.
     var unstored: [String: Bool] = [:]
@@ -63,6 +63,8 @@ extension ServiceRegistry {
     func noteUnstored(_ id: String) {
         guard let check = checks[id], !isEnding else { return }
         guard check.result.status != check.written?.status else { return settle(id) }
+        // The check has a new result. If that is an improvement, a full disk must not keep the whole host in doubt.
+        backlog.unverified.remove(id)
         backlog.unstored[id] = check.result.status > check.written?.status ?? .passing
         reportEvidenceSoon()
         guard !backlog.isRetrying else { return }

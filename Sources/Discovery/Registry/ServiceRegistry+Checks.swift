@@ -56,10 +56,12 @@ extension ServiceRegistry {
     ///
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
-        if (checks[id]?.heardAt ?? .zero) + timeout <= backend.now { try? await take(Self.expiredResult, of: id) }
-        // An update may have come while the expiry was being written.
-        let rest = (checks[id]?.heardAt ?? .zero) + timeout - backend.now
-        return rest > .zero ? rest : timeout
+        let heardAt = checks[id]?.heardAt
+        let rest = (heardAt ?? .zero) + timeout - backend.now
+        guard rest <= .zero else { return rest }
+        try? await take(Self.expiredResult, of: id)
+        // An update may have come while the expiry was being written, and may have expired too.
+        return checks[id]?.heardAt == heardAt ? timeout : .zero
     }
 
     private func found(_ result: CheckResult, of id: String) async {

@@ -54,6 +54,8 @@ package struct CatalogueFeed: Sendable {
         var ignored: Set<String> = []
         /// The members that the catalog trusts.
         var trusted: Set<ActorID> = []
+        /// This host's checks whose results the catalog takes from memory.
+        var unstored: Set<String> = []
     }
 
     private func follow() async {
@@ -96,16 +98,22 @@ package struct CatalogueFeed: Sendable {
             try await waitForSubscriptions()
         }
         let hosts = inbox.takeMemberChange() || loaded != nil ? catalogue.availability.hosts : nil
-        // The rows on which a new trust rests are committed, but may not have been delivered yet.
-        if loaded == nil, hosts?.contains(where: { $1.standing == .trusted && !state.trusted.contains($0) }) == true {
-            _ = await backend.waitForSubscribers(atMost: Self.pause)
-        }
+        if loaded == nil, let hosts, needsRows(hosts, state) { _ = await backend.waitForSubscribers(atMost: Self.pause) }
         // After a gap, the next step reads the members again.
         guard var work = inbox.take(hasLoaded: loaded != nil) else { return }
         loaded?.append(work.changes)
         if let all = loaded.take() { work.changes = all }
         perform(work, hosts: work.knowsMembers ? catalogue.availability.hosts : hosts, &state)
     }
+
+    /// Whether a change of the members relies on rows that are committed, but may not have been delivered yet: those on which a new trust
+    /// rests, and those that replace a result in memory.
+    private func needsRows(_ hosts: [ActorID: ServiceHost], _ state: State) -> Bool {
+        // unordered: a predicate.
+        hosts.contains { $1.standing == .trusted && !state.trusted.contains($0) } || !state.unstored.isSubset(of: unstored(in: hosts))
+    }
+
+    private func unstored(in hosts: [ActorID: ServiceHost]) -> Set<String> { Set((hosts[backend.actor]?.unstored ?? [:]).keys) }
 
     /// - Parameter hosts: nil if they are unchanged.
     private func perform(_ work: TableInbox.Work, hosts: [ActorID: ServiceHost]?, _ state: inout State) {
@@ -114,6 +122,7 @@ package struct CatalogueFeed: Sendable {
             changes.catalogue.knowsMembers = work.knowsMembers || catalogue.availability.current.knowsMembers
             changes.catalogue.setMembers(hosts.values)
             state.trusted = Set(hosts.filter { $1.standing == .trusted }.keys)
+            state.unstored = unstored(in: hosts)
         }
         apply(changes)
         for waiter in work.waiters { waiter.complete(true) }

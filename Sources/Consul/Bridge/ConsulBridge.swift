@@ -93,7 +93,10 @@ public struct ConsulBridge: Sendable {
         } catch {
             outage.failed(at: .now)
             // A failed write is repeated with the next poll.
-            if outage.isCritical(at: .now), !Task.isCancelled { try? await mirror.markOutage(now: unixMilliseconds()) }
+            if outage.isCritical(at: .now), !Task.isCancelled {
+                let isStored = (try? await mirror.markOutage(now: unixMilliseconds())) != nil
+                if !Task.isCancelled { await noteStored(isStored) }
+            }
             throw error
         }
     }

@@ -62,15 +62,18 @@ extension CatalogueState {
     /// Amends the checks of a doubted host. A list has one presence check for all of the host's instances, so if any of them is served,
     /// that check passes, and each of the others fails a check of its own.
     ///
+    /// - Parameter known: caches `healthyPlaces` across the hosts of one list.
     /// - Returns: nil if the health of an instance is unknown because of this node. A single faulty host does not fail the whole list.
-    mutating func served(_ checks: [HealthCheck], on name: String) -> [HealthCheck]? {
+    mutating func served(_ checks: [HealthCheck], on name: String, known: inout [String: Set<Place>?]) -> [HealthCheck]? {
         guard let host = hosts[name], let doubt = host.member?.standing.doubt else { return checks }
         var (isAnyServed, omitted) = (false, [HealthCheck]())
         for id in host.services.keys.sorted() {
-            guard let service = instance(Place(node: name, id: id)), let view = view(of: service.name.lowercased()) else { continue }
-            let served = view.instances { _ in true }
+            let place = Place(node: name, id: id)
+            guard let service = instance(place), case let key = service.name.lowercased() else { continue }
+            let served = known[key] ?? healthyPlaces(of: key)
+            known.updateValue(served, forKey: key)
             if served == nil, doubt == .isolation || doubt == .staleCopy { return nil }
-            if served?.contains(where: { $0.service.id == id && $0.node.name == name && $0.health <= .warning }) == true {
+            if served?.contains(place) == true {
                 isAnyServed = true
             } else {
                 omitted.append(
@@ -81,5 +84,12 @@ extension CatalogueState {
         }
         guard isAnyServed else { return checks }
         return (checks.map { $0.id == HealthCheck.presenceID ? $0.lastKnown(doubt) : $0 } + omitted).sorted { $0.id < $1.id }
+    }
+
+    /// The instances of a service that are served as healthy; nil if that is unknown.
+    private mutating func healthyPlaces(of service: String) -> Set<Place>? {
+        guard let view = view(of: service) else { return [] }
+        guard let served = view.instances(where: { _ in true }) else { return nil }
+        return Set(served.filter { $0.health <= .warning }.map { Place(node: $0.node.name, id: $0.service.id) })
     }
 }

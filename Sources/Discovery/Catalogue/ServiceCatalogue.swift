@@ -200,9 +200,9 @@ public final class ServiceCatalogue: Sendable {
     /// - Returns: nil if that health is unknown, because this node is cut off or out of date.
     package func servedChecks(on node: String? = nil) -> [HealthCheck]? {
         var state = snapshot
-        var checks: [HealthCheck] = []
+        var (checks, known) = ([HealthCheck](), [String: Set<CatalogueState.Place>?]())
         for name in node.map({ state.hostName($0).map { [$0] } ?? [] }) ?? state.hosts.keys.sorted() {
-            guard let served = state.served(Self.checks(on: name, state), on: name) else { return nil }
+            guard let served = state.served(Self.checks(on: name, state), on: name, known: &known) else { return nil }
             checks += served
         }
         return checks

@@ -54,9 +54,11 @@ extension CatalogueState {
             for key in details.keys { update.details.addIfAbsent(nil, for: key) }
             for (name, host) in hosts where host.record != nil { update.records.addIfAbsent(nil, for: name) }
         }
-        for (key, new) in update.details { setDetails(key, new) }
-        for (name, isClaimed) in update.claims { setClaim(name, isClaimed) }
-        for (name, record) in update.records { setRecord(name, record) }
+        // The order decides the indexes.
+        func rank(_ key: RecordDetails.Key) -> (String, String, String) { (key.node, key.id, key.kind.rawValue) }
+        for (key, new) in update.details.sorted(by: { rank($0.key) < rank($1.key) }) { setDetails(key, new) }
+        for (name, isClaimed) in update.claims.sorted(by: { $0.key < $1.key }) { setClaim(name, isClaimed) }
+        for (name, record) in update.records.sorted(by: { $0.key < $1.key }) { setRecord(name, record) }
         if let members = update.members { setMembers(members) }
         if update.knowsMembers { membersAreKnown() }
         for (name, old) in before where update.isComplete || withholding(on: name) != old { addRows(of: name, to: &update) }

@@ -179,8 +179,9 @@ struct CatalogueState {
 
     /// Replaces all known members.
     mutating func setMembers(_ members: [String: ServiceNode.MemberFacts]) {
-        for (name, host) in hosts where host.member != nil && members[name] == nil { setNode(name) { $0.member = nil } }
-        for (name, member) in members { setNode(name) { $0.member = member } }
+        // The order decides the indexes.
+        let gone = hosts.filter { $1.member != nil && members[$0] == nil }.keys.sorted()
+        for name in gone + members.filter({ hosts[$0]?.member != $1 }).keys.sorted() { setNode(name) { $0.member = members[name] } }
     }
 
     /// - Parameter record: the host's row of `consul_nodes`; nil when it is gone.

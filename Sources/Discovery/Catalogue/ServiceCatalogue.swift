@@ -268,7 +268,7 @@ public final class ServiceCatalogue: Sendable {
             }
             return contents.state.takeChanged().flatMap { contents.waiters.removeValue(forKey: $0) ?? [] }
         }
-        for waiter in woken { waiter.wake() }
+        for waiter in woken.sorted(by: { $0.number < $1.number }) { waiter.wake() }
         changed()
     }
 

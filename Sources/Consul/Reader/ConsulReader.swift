@@ -152,9 +152,10 @@ struct ConsulReader: Sendable {
 
     private func health(of service: String, _ request: ConsulRequest) throws(Refusal) -> [ServiceView.Instance] {
         let worst: ServiceHealth = request.onlyPassing ? .passing : .warning
-        guard let instances = catalogue.instances(of: catalogue.service(service), upTo: worst, where: Self.instanceFilter(request)) else {
-            throw .noLeader
-        }
+        // Traefik reads every service without `?passing`, and keeps all of its old routes if one request fails.
+        let found = catalogue.instances(
+            of: catalogue.service(service), upTo: worst, isListing: !request.onlyPassing, where: Self.instanceFilter(request))
+        guard let instances = found else { throw .noLeader }
         return request.onlyPassing ? instances.filter { $0.health == .passing } : instances
     }
 

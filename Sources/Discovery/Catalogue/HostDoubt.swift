@@ -5,13 +5,17 @@ import PatinaHost
 extension ServiceView {
     /// The instances that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
     ///
-    /// - Parameter worst: the worst health that the client accepts.
-    package func instances(upTo worst: ServiceHealth = .warning, where isWanted: (Instance) -> Bool) -> [Instance]? {
+    /// - Parameters:
+    ///   - worst: the worst health that the client accepts.
+    ///   - isListing: the client may be reading all services. An error would freeze them all for as long as one host's disk is full, so
+    ///     the instances of such a host are listed as critical instead.
+    package func instances(upTo worst: ServiceHealth = .warning, isListing: Bool = false, where isWanted: (Instance) -> Bool) -> [Instance]?
+    {
         let wanted = registered.filter(isWanted)
-        return hasDoubts ? Self.served(wanted, upTo: worst) : wanted
+        return hasDoubts ? Self.served(wanted, upTo: worst, isListing: isListing) : wanted
     }
 
-    static func served(_ instances: [Instance], upTo worst: ServiceHealth) -> [Instance]? {
+    static func served(_ instances: [Instance], upTo worst: ServiceHealth, isListing: Bool = false) -> [Instance]? {
         var served = instances.filter { !$0.lacksHost }
         if served.contains(where: { $0.health <= worst }) { return served }
         var isUnknown = instances.contains { $0.lacksHost && $0.health <= worst }
@@ -20,7 +24,11 @@ extension ServiceView {
             guard let standing = instance.node.member?.standing, let doubt = standing.doubt else { continue }
             let last = instance.lastKnown(doubt)
             guard last.health <= worst else { continue }
-            if standing.isServed { (served[index], hasLastKnown) = (last, true) } else { isUnknown = true }
+            if standing.isServed {
+                (served[index], hasLastKnown) = (last, true)
+            } else if !isListing || doubt != .disk {
+                isUnknown = true
+            }
         }
         return isUnknown && !hasLastKnown ? nil : served
     }

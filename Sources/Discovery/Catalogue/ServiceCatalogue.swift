@@ -89,11 +89,11 @@ public final class ServiceCatalogue: Sendable {
 
     /// The instances of a service that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
     ///
-    /// - Parameter worst: the worst health that the client accepts.
+    /// The parameters are those of `ServiceView.instances(upTo:isListing:where:)`.
     package func instances(
-        of view: ServiceView?, upTo worst: ServiceHealth, where isWanted: (ServiceView.Instance) -> Bool
+        of view: ServiceView?, upTo worst: ServiceHealth, isListing: Bool = false, where isWanted: (ServiceView.Instance) -> Bool
     ) -> [ServiceView.Instance]? {
-        guard let found = view.map({ $0.instances(upTo: worst, where: isWanted) }) ?? [] else { return nil }
+        guard let found = view.map({ $0.instances(upTo: worst, isListing: isListing, where: isWanted) }) ?? [] else { return nil }
         return found.contains { $0.health <= worst } || availability.isCopyCurrent ? found : nil
     }
 

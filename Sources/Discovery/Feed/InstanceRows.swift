@@ -28,7 +28,9 @@ package struct InstanceRows: ServiceInstanceSource {
         let tag = tag?.lowercased()
         var (rows, isAnyHealthy) = ([[Value]](), false)
         for view in service.map({ catalogue.service($0).map { [$0] } ?? [] }) ?? catalogue.views() {
-            let found = view.instances(upTo: worst) { tag == nil || $0.service.tags.contains { $0.lowercased() == tag } }
+            let found = view.instances(upTo: worst, isListing: service == nil) {
+                tag == nil || $0.service.tags.contains { $0.lowercased() == tag }
+            }
             guard let found else { throw .rowsUnavailable("the hosts of a service are in doubt, so its health is unknown") }
             rows += found.map(row)
             isAnyHealthy = isAnyHealthy || found.contains { $0.health <= worst }

@@ -212,14 +212,16 @@ let package = Package(
             name: "ServicesTests",
             dependencies: [
                 "PatinaServices", "PatinaDiscovery", "PatinaHost", "PatinaJSON", "PatinaProtocol", "PatinaStore", "PatinaIO",
-                "PatinaLogging", "TestSupport",
+                "PatinaFeeds", "PatinaLogging", "TestSupport",
             ],
             path: "Tests/Services", swiftSettings: strict),
         .testTarget(
-            name: "ConsulTests", dependencies: ["PatinaConsul", "PatinaServices", "PatinaJSON"], path: "Tests/Consul", exclude: ["Vectors"],
+            name: "ConsulTests", dependencies: ["PatinaConsul", "PatinaServices", "PatinaDiscovery", "PatinaJSON"], path: "Tests/Consul",
+            exclude: ["Vectors"],
             swiftSettings: strict),
         .testTarget(
-            name: "DNSTests", dependencies: ["PatinaDNS", "PatinaServices", "PatinaProtocol"], path: "Tests/DNS", swiftSettings: strict),
+            name: "DNSTests", dependencies: ["PatinaDNS", "PatinaServices", "PatinaDiscovery", "PatinaHost", "PatinaProtocol"],
+            path: "Tests/DNS", swiftSettings: strict),
         .testTarget(
             name: "TemplatesTests",
             dependencies: ["PatinaTemplates", "PatinaRhai", "PatinaProtocol", "PatinaIO", "PatinaStore", "PatinaFeeds", "RandomQueries"],
@@ -329,7 +331,7 @@ if Context.environment["PATINA_FUZZ"] != nil {
             name: "fuzz",
             dependencies: [
                 "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaSim", "PatinaWeb", "PatinaServices", "PatinaDNS",
-                "PatinaConsul", "PatinaRuntime", "PatinaAgent",
+                "PatinaDiscovery", "PatinaConsul", "PatinaRuntime", "PatinaAgent",
             ],
             path: "Tests", exclude: ["Fuzz/Corpus", "Fuzz/Dictionaries"],
             sources: [

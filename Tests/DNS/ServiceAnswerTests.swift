@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import PatinaDNS
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 // Goal: clients and resolvers get what they can use of a service, whatever its size, and each instance has its share of them.

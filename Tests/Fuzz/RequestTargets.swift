@@ -5,6 +5,7 @@ import PatinaJSON
 @testable import PatinaAgent
 @testable import PatinaConsul
 @testable import PatinaDNS
+@testable import PatinaDiscovery
 @testable import PatinaServices
 @testable import PatinaWeb
 

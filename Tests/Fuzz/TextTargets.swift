@@ -4,6 +4,7 @@ import PatinaSim
 import PatinaTOML
 
 @testable import PatinaAgent
+@testable import PatinaDiscovery
 @testable import PatinaServices
 @testable import PatinaStore
 

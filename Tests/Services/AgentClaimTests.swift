@@ -9,6 +9,7 @@ import PatinaStore
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct AgentClaimTests {
@@ -116,7 +117,7 @@ import Testing
     func cleanup(isRemoved: Bool) async throws {
         try await withDefinitions { path in
             let time = Monitor(Instant.zero)
-            let host = try RegisteredHost(path: path, rounds: .init(now: { time.withLock { $0 } }), wallClock: { 20 })
+            let host = try RegisteredHost(path: path, rounds: .init(), now: { time.withLock { $0 } }, wallClock: { 20 })
             try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
             let former = ["empty", "gone", "shared", "unclaimed"]
             await host.registry.claim(Array(former.dropLast()))
@@ -132,7 +133,7 @@ import Testing
                 .put(HostRemoval(actor: ActorID(high: 1, low: number), name: name, scope: .permanent, author: .unmet, time: 10).record)
             }
             if isRemoved {
-                _ = try await host.registry.backend.changeClusterRecords(removals)
+                _ = try await host.backend.changeClusterRecords(removals)
                 // This member would do the cleanup, but may run an earlier release.
                 try host.tables.show(ActorID(high: 0, low: 1), host: "least", address: "10.0.0.2:1")
             }

@@ -2,6 +2,7 @@ import PatinaProtocol
 import Synchronization
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 // Goal: the catalogue matches the tables, whatever the order of updates, and a change wakes only the waiters that it concerns.
@@ -20,13 +21,13 @@ import Testing
     }
 
     private func members(_ hosts: [(name: String, state: String)]) {
-        let rows = hosts.enumerated().map { index, host -> [Value] in
-            [
-                .text(host.name), .blob(ActorID(high: 1, low: UInt64(index + 1)).bytes), .text("10.0.0.\(index + 1):4001"), .null,
-                .text(host.state), .null,
-            ]
+        var members: [String: ServiceNode.MemberFacts] = [:]
+        for (number, host) in zip(UInt32(1)..., hosts) {
+            members[host.name] = .init(
+                actor: ActorID(high: 1, low: UInt64(number)), address: Address(ipv4: 0x0A00_0000 + number, port: 4_001), region: nil,
+                isPresent: host.state == "alive", hasLeft: false, distance: nil)
         }
-        catalogue.update { $0.setMembers(CatalogueTable.members(rows)) }
+        catalogue.update { $0.setMembers(members) }
     }
 
     private func healthy(_ name: String) -> [String] {

@@ -5,6 +5,7 @@ import PatinaFeeds
 import Synchronization
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 @testable import PatinaStore
 

@@ -7,6 +7,7 @@ import PatinaStore
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct CheckProbeTests {

@@ -4,6 +4,7 @@ import PatinaJSON
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 @testable import PatinaWeb
 
@@ -120,13 +121,13 @@ import Testing
         var random = Random(seed: 1)
         var looks: [Duration] = []
         for _ in 0..<1_000 {
-            var rhythm = CheckSchedule(every: .seconds(10), among: 1_000)
-            let first = rhythm.pause(&random)
+            var rhythm = CheckSchedule(every: .seconds(10), among: 1_000, seed: random.next())
+            let first = rhythm.pause()
             #expect(first <= .seconds(1))
-            let second = rhythm.pause(&random)
+            let second = rhythm.pause()
             #expect(second >= .seconds(5) && second <= .seconds(10))
             looks.append(first + second)
-            #expect(rhythm.pause(&random) == .seconds(10))
+            #expect(rhythm.pause() == .seconds(10))
         }
         // The fullest of 100 parts of the interval: with all in step it has more than a hundred.
         let parts = Dictionary(grouping: looks) { $0.nanoseconds / 100_000_000 % 100 }

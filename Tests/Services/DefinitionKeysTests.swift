@@ -1,6 +1,7 @@
 import PatinaJSON
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 // Goal: every key that Consul documents, in any spelling, is honoured or refused with a reason.

@@ -2,6 +2,7 @@ import PatinaJSON
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 // Goal: a definition means what it means to Consul, and what is wrong with one is said in its words.

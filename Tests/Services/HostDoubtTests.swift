@@ -1,17 +1,19 @@
 // Goal: a query that finds no healthy instance gets the last known ones, or an error, while the node may be wrong about their hosts.
 
+import PatinaHost
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct HostDoubtTests {
     private func instance(
-        _ host: String, isUp: Bool = false, _ doubt: HostDoubt? = nil, status: String = "passing", tag: String = ""
+        _ host: String, isUp: Bool = false, _ standing: HostStanding? = nil, status: String = "passing", tag: String = ""
     ) -> ServiceView.Instance {
         var member = ServiceNode.MemberFacts(
             actor: .unmet, address: Address(ipv4: 1, port: 1), region: nil, isPresent: isUp, hasLeft: false, distance: nil)
-        member.doubt = doubt
+        member.standing = standing ?? member.standing
         let checks = [
             HealthCheck(node: host, id: "serfHealth", status: isUp ? "passing" : "critical"),
             HealthCheck(node: host, id: "up", status: status),
@@ -28,7 +30,9 @@ import Testing
 
     @Test("doubts: only instances that were healthy come back, and only for a query that has no other")
     func lastKnown() {
-        let lost = [instance("a", .lastKnown, tag: "primary"), instance("b", .lastKnown, status: "critical"), instance("c")]
+        let lost = [
+            instance("a", .doubted(.isolation), tag: "primary"), instance("b", .doubted(.isolation), status: "critical"), instance("c"),
+        ]
         #expect(healthy(lost) == ["a"])
         #expect(ServiceView(name: "web", instances: lost).instances.map(\.health) == [.passing, .critical, .critical])
         let all = lost + [instance("d", isUp: true, status: "warning")]
@@ -37,9 +41,9 @@ import Testing
 
     @Test("doubts: expired health is an error, unless the answer does not depend on it")
     func expired() {
-        #expect(healthy([instance("a", .expired)]) == nil)
-        #expect(healthy([instance("a", .expired), instance("b", isUp: true)]) == ["b"])
-        #expect(healthy([instance("a", .expired, status: "critical")]) == [])
+        #expect(healthy([instance("a", .unknown(.isolation))]) == nil)
+        #expect(healthy([instance("a", .unknown(.isolation)), instance("b", isUp: true)]) == ["b"])
+        #expect(healthy([instance("a", .unknown(.isolation), status: "critical")]) == [])
     }
 
     @Test("doubts: an instance is not served without an address while its host may still be learned")

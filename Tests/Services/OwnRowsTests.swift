@@ -7,6 +7,7 @@ import PatinaProtocol
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct OwnRowsTests {
@@ -51,14 +52,14 @@ import Testing
             await host.registry.reconcileRows()
             #expect(try host.checks() == [["up", "passing", "fine"]])
             host.tables.isBroken = true
-            try await host.registry.report("up", CheckResult(.critical, "gone"))
-            host.tables.isBroken = false
+            await #expect(throws: RegistryError.self) { try await host.registry.report("up", CheckResult(.critical, "gone")) }
             #expect(try host.checks() == [["up", "passing", "fine"]])
+            host.tables.isBroken = false
             await host.registry.reconcileRows()
             #expect(try host.checks() == [["up", "critical", "gone"]])
             // Who has recovered before it could be written is well.
             host.tables.isBroken = true
-            try await host.registry.report("up", CheckResult(.passing, "again"))
+            await #expect(throws: RegistryError.self) { try await host.registry.report("up", CheckResult(.passing, "again")) }
             try await host.registry.report("up", CheckResult(.critical, "gone"))
             host.tables.isBroken = false
             let version = try host.version()
@@ -209,7 +210,7 @@ import Testing
                 while await host.registry.checks["up"]?.found?.status != .passing { await Task.yield() }
             }
             // As when its time was over while the agent stood still.
-            await host.registry.take(CheckResult(.critical, "TTL expired"), of: "up")
+            try await host.registry.take(CheckResult(.critical, "TTL expired"), of: "up")
             try await second.wait()?.value
             #expect(try host.checks() == [["up", "passing", ""]])
         }
@@ -247,8 +248,8 @@ import Testing
     func awayForAWhile() async throws {
         try await withDefinitions { path in
             let time = Monitor(Instant.zero)
-            let rounds = ServiceRegistry.Rounds(now: { time.withLock { $0 } })
-            let host = try RegisteredHost(path: path, rounds: rounds)
+            let now: @Sendable () -> Instant = { time.withLock { $0 } }
+            let host = try RegisteredHost(path: path, rounds: .init(), now: now)
             try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1")
             try await host.register(Self.web)
@@ -263,7 +264,7 @@ import Testing
             #expect(try await look(host) == [["theirs"], ["web"]])
             // This one starts while the other is away, beside a member of another name, and has never heard of the other.
             try host.tables.show(ActorID(high: 1, low: 1), host: "third", address: "10.0.0.3:1")
-            let again = try RegisteredHost(path: path, tables: host.tables, rounds: rounds)
+            let again = try RegisteredHost(path: path, tables: host.tables, rounds: .init(), now: now)
             await again.registry.open()
             #expect(try await look(again) == [["theirs"], ["web"]])
             time.withLock { $0 = $0 + .seconds(600) }
@@ -274,7 +275,7 @@ import Testing
     @Test("own rows: a service that must be kept for an absent namesake is critical until the namesake is back or it is registered here")
     func unregistered() async throws {
         try await withDefinitions { path in
-            let host = try RegisteredHost(path: path, rounds: .init(now: { .zero }))
+            let host = try RegisteredHost(path: path, rounds: .init(), now: { .zero })
             try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
             _ = try host.tables.transact([Statement("INSERT INTO consul_services (node, id, source) VALUES ('h', 'old', 'patina')")])
             for (state, expected) in [(Member.State.alive, 0), (.down, 1), (.alive, 0), (.down, 1)] {
@@ -291,7 +292,7 @@ import Testing
     func forgotten() async throws {
         try await withDefinitions { path in
             let time = Monitor(Instant.zero)
-            let host = try RegisteredHost(path: path, rounds: .init(now: { time.withLock { $0 } }))
+            let host = try RegisteredHost(path: path, rounds: .init(), now: { time.withLock { $0 } })
             try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
             try host.tables.show(ActorID(high: 1, low: 1), host: "down", address: "10.0.0.2:1", .down)
             _ = try host.tables.transact([
@@ -318,7 +319,7 @@ import Testing
             await first.registry.open()
             try await first.register(Self.web)
             try await first.registry.setMaintenance(of: "web", true, reason: "disk")
-            let second = try RegisteredHost(path: path, host: "new", tables: first.tables, rounds: .init(now: { .zero }))
+            let second = try RegisteredHost(path: path, host: "new", tables: first.tables, rounds: .init(), now: { .zero })
             await second.registry.open()
             let query = "SELECT node FROM consul_checks WHERE id = '_service_maintenance:web' ORDER BY node"
             #expect(try first.tables.texts(query) == [["new"], ["old"]])
@@ -354,7 +355,7 @@ import Testing
             ])
             func look(_ json: String) async throws -> CheckResult? {
                 let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\"AliasService\":\"db\",\(json)}".utf8)))
-                return await host.registry.probe.run(check)
+                return await host.registry.backend.probe(check)
             }
             #expect(try await look(#""AliasNode":"db-1""#)?.output == "no host has the name db-1")
             _ = try host.tables.transact([Statement("INSERT INTO consul_nodes (node) VALUES ('DB-1')")])

@@ -1,10 +1,12 @@
 // Goal: prepared queries select, order and fail over as Consul's do, with regions in place of datacenters.
 // Method: a catalog of six hosts in three regions, with round-trip times that the test sets.
 
+import PatinaHost
 import PatinaJSON
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct PreparedQueryTests {
@@ -108,7 +110,7 @@ import Testing
         add("web", on: "m1", "z1", tags: #"["blue"]"#)
         check("z1", "load", "critical")
         catalogue.loaded()
-        let source = InstanceRows(catalogue, onlyPassing: false) {}
+        let source = InstanceRows(catalogue, onlyPassing: false, requested: {})
         let blue = #""Tags": ["blue"], "IgnoreCheckIDs": ["load"], "Failover": {"NearestN": 1}"#
         for isExpired in [false, true] {
             var members: [String: ServiceNode.MemberFacts] = [:]
@@ -116,7 +118,7 @@ import Testing
                 members[node.name] = node.member
                 guard node.name != "a1" else { continue }
                 members[node.name]?.isPresent = false
-                members[node.name]?.doubt = isExpired ? .expired : .lastKnown
+                members[node.name]?.standing = isExpired ? .unknown(.isolation) : .doubted(.isolation)
             }
             catalogue.update { $0.setMembers(members) }
             #expect(try run(#""Tags": null"#).nodes == "a1")
@@ -182,7 +184,7 @@ import Testing
 
     @Test("instance rows: an address is valid or NULL, and unknown instances are an error")
     func rows() throws {
-        let source = InstanceRows(catalogue, onlyPassing: false) {}
+        let source = InstanceRows(catalogue, onlyPassing: false, requested: {})
         #expect(throws: (any Error).self) { try source.rows(of: "web", tag: nil, mayWait: false) }
         catalogue.loaded()
         let addresses = ["", "fd00::1", "db.example", "10.0.0.1; }", "-x"]

@@ -6,6 +6,7 @@ import PatinaStore
 import Synchronization
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct RecordDetailsTests {

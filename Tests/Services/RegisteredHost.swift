@@ -1,4 +1,3 @@
-import PatinaHost
 import PatinaIO
 import PatinaJSON
 import PatinaLogging
@@ -8,18 +7,24 @@ import Synchronization
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
+@testable import PatinaHost
 @testable import PatinaServices
 
 /// A registry on the tables of a real store.
 struct RegisteredHost {
     let registry: ServiceRegistry
     let tables: Tables
+    let backend: ScriptedBackend
+    /// What the registry has last said about its checks.
+    let reported = Monitor<OwnChecks?>(nil)
 
     /// A store that one caller after the other uses. Unchecked because the lock is what makes it so.
     final class Tables: @unchecked Sendable {
         private let lock = Mutex(())
         private let store: Store
         private let reader: StoreReader
+        private var hosts: [ActorID: ServiceHost] = [:]
         /// Refuses transactions.
         var isBroken = false
         /// Called before a transaction.
@@ -55,7 +60,11 @@ struct RegisteredHost {
         func show(_ actor: ActorID, host: String, address: String, _ state: Member.State = .alive) throws {
             let record = MemberRecord(actor: actor, address: try #require(Address(address)), generation: 1)
             let row = MemberChanges.Row(record: record, state: state, attributes: .init(host: host), roundTripClass: nil)
-            try lock.withLock { _ in try store.show(MemberChanges(rows: [row])) }
+            try lock.withLock { _ in
+                try store.show(MemberChanges(rows: [row]))
+                let standing: HostStanding = state.isPresent ? .trusted : state == .left ? .gone : .failed
+                hosts[actor] = ServiceHost(record: record, name: host, state: state, since: .zero, standing: standing)
+            }
         }
 
         func rows(_ statement: Statement) throws(StoreError) -> [[Value]] {
@@ -76,7 +85,7 @@ struct RegisteredHost {
                 for row in try rows(Statement(query)) { update.set(row, of: table) }
             }
             for row in (try? rows(Statement("SELECT * FROM consul_details"))) ?? [] { update.setDetails(row) }
-            update.members = CatalogueTable.members(try rows(Statement(CatalogueTable.members.query)))
+            update.setMembers(lock.withLock { _ in Array(hosts.values) })
             return update
         }
 
@@ -89,7 +98,8 @@ struct RegisteredHost {
     /// - Parameter hasTables: else the first service makes them.
     init(
         path: String, host: String = "h", tables: Tables? = nil, hasTables: Bool = true, syncsConsul: Bool = false,
-        rounds: ServiceRegistry.Rounds = .init(absence: .zero), members: [Member] = [], wallClock: @escaping @Sendable () -> Int64 = { 1 }
+        rounds: ServiceRegistry.Rounds = .init(absence: .zero), members: [Member] = [],
+        now: @escaping @Sendable () -> Instant = { .now }, wallClock: @escaping @Sendable () -> Int64 = { 1 }
     ) throws {
         let tables = try tables ?? Tables(isEmpty: !hasTables)
         self.tables = tables
@@ -104,8 +114,10 @@ struct RegisteredHost {
             let rows = try tables.rows(statement)
             return rows.isEmpty ? ScriptedBackend.rows(columns: []) : ScriptedBackend.rows(columns: [], rows)
         }
-        registry = ServiceRegistry(
-            backend, host: host, path: path, syncsConsul: syncsConsul, rounds: rounds, wallClock: wallClock, logger: .silent)
+        self.backend = backend
+        var node = NodeDiscoveryHost(backend, host: host, logger: .silent) { [reported] checks in reported.withLock { $0 = checks } }
+        (node.clock, node.wallClock) = (now, wallClock)
+        registry = ServiceRegistry(node, host: host, files: .init(path: path), syncsConsul: syncsConsul, rounds: rounds)
     }
 
     func register(_ json: String, for registrar: ServiceRegistry.Registrar = .caller, replacesChecks: Bool = false) async throws {
@@ -118,6 +130,10 @@ struct RegisteredHost {
 
     /// The last version that was written, by which others learn that something is new.
     func version() throws -> String { try tables.texts("SELECT coalesce(max(db_version), 0) FROM crsql_changes")[0][0] }
+}
+
+extension ServiceRegistry.Files {
+    init(path: String) { self.init(definitions: DiskFile(path), times: DiskFile(path + "-times")) }
 }
 
 /// Gives a test a path of its own for definitions.

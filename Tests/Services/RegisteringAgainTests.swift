@@ -6,6 +6,7 @@ import PatinaJSON
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct RegisteringAgainTests {
@@ -115,9 +116,8 @@ import Testing
     @Test("a registry that runs deregisters a service that is critical for too long, and puts rows right, by itself")
     func rounds() async throws {
         try await withDefinitions { path in
-            // An hour has gone by at each look.
-            let rounds = ServiceRegistry.Rounds(first: .milliseconds(1), pause: .milliseconds(1), now: { .now + .seconds(3_600) })
-            let host = try RegisteredHost(path: path, rounds: rounds)
+            let (rounds, time) = (ServiceRegistry.Rounds(first: .milliseconds(1), pause: .milliseconds(1)), Monitor(Instant.zero))
+            let host = try RegisteredHost(path: path, rounds: rounds, now: { time.withLock { $0 } })
             try await host.register(#"{"Name":"dead","Check":{"TTL":"2h","DeregisterCriticalServiceAfter":"1m"}}"#)
             try await host.register(Self.web)
             _ = try host.tables.transact([Statement("UPDATE consul_services SET port = 1 WHERE id = 'web'")])
@@ -131,6 +131,7 @@ import Testing
                     if statement.sql.hasPrefix("INSERT INTO consul_services"), isOf(.text("web")) { right.complete(()) }
                 }
             }
+            time.withLock { $0 = $0 + .seconds(3_600) }
             await host.registry.start()
             #expect(await gone.wait(atMost: .seconds(60)) != nil, "nobody deregisters it")
             #expect(await right.wait(atMost: .seconds(60)) != nil, "nobody puts its row right")

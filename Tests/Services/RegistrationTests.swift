@@ -8,6 +8,7 @@ import PatinaStore
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct RegistrationTests {
@@ -16,8 +17,8 @@ import Testing
         defer { try? Files.remove(folder) }
         var backend = ScriptedBackend()
         backend.onQuery = { (_, _) async throws(StoreError) in ScriptedBackend.rows(columns: []) }
-        let registry = ServiceRegistry(
-            backend, host: "h", path: path ?? "\(folder)/services", rounds: .init(), wallClock: { 1 }, logger: .silent)
+        let node = NodeDiscoveryHost(backend, host: "h", logger: .silent) { _ in }
+        let registry = ServiceRegistry(node, host: "h", files: .init(path: path ?? "\(folder)/services"))
         try await body(registry, backend)
         await registry.stop()
     }
@@ -84,7 +85,7 @@ import Testing
             await registry.start()
             let deletions = backend.record.transactions.withLock { $0.flatMap(\.statements).filter { $0.sql.hasPrefix("DELETE") } }
             #expect(deletions.map(\.parameters) == [.positional([.text("h"), .text("c")])])
-            let kept = try ServiceJournal(path: path).load()
+            let kept = try ServiceJournal(DiskFile(path)).load()
             #expect(kept.map(\.key) == [.init(kind: .service, id: "s")])
         }
     }

@@ -6,6 +6,7 @@ import PatinaStore
 import TestSupport
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct RemovedHostRowsTests {
@@ -30,7 +31,7 @@ import Testing
             let changes = zip(UInt64(2)..., ["gone", "rebuilt", "rewritten"]).map { number, name -> ClusterRecordChange in
                 .put(HostRemoval(actor: ActorID(high: 1, low: number), name: name, scope: .permanent, author: .unmet, time: 10).record)
             }
-            _ = try await host.registry.backend.changeClusterRecords(changes)
+            _ = try await host.backend.changeClusterRecords(changes)
             try await host.registry.deleteRowsOfRemovedHosts()
             #expect(try nodes(host) == ["rebuilt", "rewritten", "unrelated"])
         }
@@ -43,7 +44,7 @@ import Testing
             let host = try RegisteredHost(path: path, members: members)
             try fill(host, "('kept', 'a', 5), ('pruned', 'a', 5), ('rebuilt', 'a', 5)")
             for name in ["kept", "pruned", "rebuilt"] { try await host.registry.forceLeave(name, prunes: name != "kept") }
-            let removals = try await host.registry.backend.clusterRecords(of: .removal).compactMap { HostRemoval($0) }
+            let removals = try await host.backend.clusterRecords(of: .removal).compactMap { HostRemoval($0) }
             #expect(
                 removals.map(\.actor.low).sorted() == [1, 2, 3] && removals.allSatisfy { $0.scope == .forgotten(throughGeneration: 7) })
             #expect(try nodes(host) == ["kept", "rebuilt"])

@@ -4,6 +4,7 @@ import PatinaJSON
 import PatinaProtocol
 import Testing
 
+@testable import PatinaDiscovery
 @testable import PatinaServices
 
 @Suite struct ServiceFileTests {

@@ -64,7 +64,7 @@ extension ServiceRegistry {
         return checks[id]?.heardAt == heardAt ? timeout : .zero
     }
 
-    private func found(_ result: CheckResult, of id: String) async {
+    func found(_ result: CheckResult, of id: String) async {
         guard let check = checks[id] else { return }
         let (isFirst, isCritical) = (backlog.unverified.contains(id) && check.found == nil, check.result.status >= .critical)
         var settled = checks[id]?.streak.count(result, of: check.definition)

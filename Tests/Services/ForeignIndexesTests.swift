@@ -3,7 +3,7 @@
 import PatinaCore
 import Testing
 
-@testable import PatinaConsul
+@testable import PatinaDiscovery
 
 @Suite struct ForeignIndexesTests {
     @Test("foreign indexes: only a repeated one is delayed, and all are while too many are remembered")

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import Synchronization
 import Testing
@@ -58,6 +59,20 @@ import Testing
                     }
                 }
             }
+        }
+    }
+
+    @Test("stale copy: a name is not denied while the copy is out of date, even from the cache")
+    func staleCopy() throws {
+        add([""], of: "web")
+        let responder = try responder()
+        for isCurrent in [true, false, true] {
+            var availability = Availability()
+            availability.isCopyCurrent = isCurrent
+            catalogue.availability.publish(availability)
+            let names = ["web.service", "tag.web.service", "new.service", "new.node"]
+            let codes = try names.map { try ask(responder, MessageTests.query("\($0).consul", .a))[3] & 0x0F }
+            #expect(codes == (isCurrent ? [0, 3, 3, 3] : [0, 2, 2, 2]))
         }
     }
 

@@ -77,6 +77,26 @@ import Testing
         #expect(cluster.at(101) == Array(1...10) && cluster.at(121) == [])
     }
 
+    @Test("isolation: ephemeral members are no sign of it, but are protected in it even after they are forgotten")
+    func ephemeral() {
+        var cluster = Cluster(others: 2)
+        func note(_ state: Member.State?, _ numbers: ClosedRange<UInt64>) {
+            for number in numbers { cluster.detector.note(Cluster.actor(number), state, isEphemeral: state != nil, now: cluster.now) }
+        }
+        note(.alive, 10...19)
+        note(.down, 10...16)
+        #expect(cluster.at(1) == [] && !cluster.detector.isInDoubt && cluster.at(40) == [])
+        note(.down, 17...18)
+        note(.left, 19...19)
+        #expect(cluster.at(45, silence: 5) == [17, 18] && !cluster.isIsolated)
+        #expect(cluster.at(50, silence: 10, [1: .down, 2: .down]) == [1, 2, 17, 18] && cluster.isIsolated)
+        note(nil, 10...19)
+        #expect(cluster.at(90, silence: 50) == [1, 2, 17, 18])
+        #expect(cluster.at(645, silence: 605) == [] && cluster.detector.isInMinority)
+        cluster.at(650, [1: .alive])
+        #expect(!cluster.detector.isInMinority)
+    }
+
     @Test("isolation: members that are not back yet stay in doubt for the recovery time")
     func recovery() {
         var cluster = Cluster(others: 3)

@@ -80,9 +80,9 @@ import Testing
         try writer.run("INSERT INTO svc VALUES (1, 8080)")
         reader.take(try writer.run("UPDATE svc SET port = 8081", "INSERT INTO x VALUES (1, 1)").chunks)
         try unblock(reader, writer, harness, isPaused: false)
-        #expect(reader.waitingVersions == 1)
+        #expect(reader.waitingVersions == 1 && reader.outdatedWriter == writer.actor)
         try sync(reader, from: writer)
-        #expect(try reader.text("SELECT port FROM svc") == ["8081"] && reader.waitingVersions == 0)
+        #expect(try reader.text("SELECT port FROM svc") == ["8081"] && reader.waitingVersions == 0 && reader.outdatedWriter == nil)
     }
 
     @Test(

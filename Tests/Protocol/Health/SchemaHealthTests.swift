@@ -30,10 +30,29 @@ import Testing
         (schema.isShared, schema.lacksMajority, schema.digest, schema.waitCount) = (true, true, .max, 1_000)
         let reason = String(repeating: "x", count: SchemaHealth.reasonBytes)
         schema.waits = (0..<3).map { SchemaHealth.Wait(table: $0, since: 1 << 50, hasFailed: $0 == 1, reason: reason) }
-        health.schema = schema
+        (health.schema, health.checks) = (schema, .current(version: .max))
         health.problems = (0..<16).map { NodeHealth.Problem(kind: "\($0)", text: String(repeating: "y", count: 100)) }
         #expect(try Self.decoded(health).schema == schema)
         #expect(SchemaHealth.tag("a") == 0xDC4C_8601)
+    }
+
+    @Test(
+        "check evidence: it is read as written with and without a schema, and is a serious change (evidence, has a schema)",
+        arguments: [.current(version: 0), .current(version: .max), .verifying, .unpublished] as [CheckEvidence], [false, true])
+    func evidence(evidence: CheckEvidence, hasSchema: Bool) throws {
+        var plain = NodeHealth()
+        (plain.schema, plain.hasCaughtUp) = (hasSchema ? Self.health(of: 0..<2) : nil, hasSchema)
+        var health = plain
+        health.checks = evidence
+        #expect(try Self.decoded(health) == health && Self.decoded(plain) == plain)
+        #expect(health.change(since: plain) == .serious && health.change(since: health) == (evidence == .unpublished ? .serious : .none))
+        // Release 0.5.0 reads only the lowest bit of the flags, which follow the record's length and the empty build.
+        var writer = ByteWriter()
+        health.write(to: &writer)
+        var bytes = writer.bytes
+        bytes[2] &= 1
+        var reader = ByteReader(bytes)
+        #expect(try NodeHealth(from: &reader) == plain)
     }
 
     @Test("schema health: a member has exactly the changes that its report shows, and others are unknown")

@@ -1,0 +1,156 @@
+// Goal: a host says that its checks are current only while the tables have their results, and those results are fresh.
+// Method: a registry on a store that can refuse writes. It is only opened, so no probe runs, and the test supplies the results.
+
+import PatinaHost
+import PatinaIO
+import PatinaJSON
+import PatinaProtocol
+import PatinaStore
+import TestSupport
+import Testing
+
+@testable import PatinaDiscovery
+@testable import PatinaServices
+
+@Suite struct CheckEvidenceTests {
+    private static let ttl = #""TTL":"30s""#
+    private static let probe = #""Args":["/bin/true"],"Interval":"10s","FailuresBeforeWarning":1,"FailuresBeforeCritical":3"#
+    private static let (passing, critical) = (CheckResult(.passing, ""), CheckResult(.critical, "refused"))
+    /// When the previous process stopped.
+    private static let stop: Int64 = 1_000_000
+
+    private func evidence(_ host: RegisteredHost) -> CheckEvidence? { host.reported.withLock { $0?.evidence } }
+
+    private func status(_ host: RegisteredHost) throws -> String? { try host.checks().first?[1] }
+
+    /// A host with the check `up`, which starts some seconds after its previous process has stopped.
+    private func restarted(_ path: String, _ fields: String, _ stored: CheckResult, after seconds: Int64) async throws -> RegisteredHost {
+        try Files.write(Array(#"{"services":[{"ID":"web","Name":"web","Checks":[{"CheckID":"up",\#(fields)}]}]}"#.utf8), to: path)
+        let first = try RegisteredHost(path: path, now: { .zero }, wallClock: { Self.stop })
+        await first.registry.open()
+        try await first.registry.take(stored, of: "up")
+        let timekeeper = Task { await first.registry.keepTimes() }
+        timekeeper.cancel()
+        await timekeeper.value
+        return try RegisteredHost(path: path, tables: first.tables, now: { .zero }, wallClock: { Self.stop + seconds * 1_000 })
+    }
+
+    @Test("evidence: a worse result that is not stored is an error, is served from memory, and is stored later")
+    func failedWrite() async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.ttl, Self.passing, after: 1)
+            await host.registry.open()
+            #expect(evidence(host) == .current(version: 0))
+            host.tables.isBroken = true
+            await #expect(throws: RegistryError.self) { try await host.registry.report("up", Self.critical) }
+            #expect(
+                host.reported.withLock { $0 } == OwnChecks(.unpublished, unstored: ["up": .init(status: "critical", output: "refused")]))
+            host.tables.isBroken = false
+            let deadline = Instant.now + .seconds(60)
+            while evidence(host) == .unpublished, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
+            let version = try #require(UInt64(try host.version()))
+            #expect(try status(host) == "critical" && host.reported.withLock { $0 } == OwnChecks(.current(version: version)))
+        }
+    }
+
+    @Test("evidence: the doubt ends without a write if the check recovers first, or if a sync succeeds")
+    func recovery() async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.ttl, Self.passing, after: 1)
+            host.tables.isBroken = true
+            await #expect(throws: RegistryError.self) { try await host.registry.report("up", Self.critical) }
+            try await host.registry.report("up", Self.passing)
+            #expect(evidence(host)?.isCurrent == true)
+            for areStored in [false, true] {
+                await host.registry.noteCopies(areStored: areStored)
+                #expect(evidence(host)?.isCurrent == areStored)
+            }
+        }
+    }
+
+    @Test("evidence: a TTL that has expired since the stop is critical before the host is trusted (seconds)", arguments: [29, 30])
+    func expiredTTL(seconds: Int64) async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.ttl, Self.passing, after: seconds)
+            await host.registry.restore()
+            #expect(evidence(host) == (seconds < 30 ? .current(version: 0) : .verifying))
+            #expect(await host.registry.checks["up"]?.heardAt == .zero - .seconds(seconds))
+            await host.registry.open()
+            #expect(try status(host) == (seconds < 30 ? "passing" : "critical") && evidence(host)?.isCurrent == true)
+        }
+    }
+
+    @Test("evidence: the thresholds for failures protect only a fresh result (seconds)", arguments: [24, 25])
+    func staleProbe(seconds: Int64) async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.probe, Self.passing, after: seconds)
+            await host.registry.open()
+            #expect(evidence(host) == (seconds < 25 ? .current(version: 0) : .verifying))
+            for _ in 0..<2 {
+                await host.registry.found(Self.critical, of: "up")
+                #expect(try status(host) == (seconds < 25 ? "warning" : "critical") && evidence(host)?.isCurrent == true)
+            }
+        }
+    }
+
+    @Test("evidence: one success confirms a stale result without a write (stored)", arguments: [passing, critical])
+    func confirmed(stored: CheckResult) async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.probe + #","SuccessBeforePassing":2"#, stored, after: 60)
+            await host.registry.open()
+            let version = try host.version()
+            await host.registry.found(Self.passing, of: "up")
+            #expect(try host.version() == version && evidence(host) == .current(version: 0))
+        }
+    }
+
+    @Test("evidence: a stale check without a new result fails")
+    func silentProbe() async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.probe, Self.passing, after: 60)
+            await host.registry.open()
+            await host.registry.failUnverifiedChecks()
+            #expect(try status(host) == "critical" && evidence(host)?.isCurrent == true)
+        }
+    }
+
+    @Test("evidence: an improvement that cannot be stored ends the verification too")
+    func improvement() async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.probe, Self.critical, after: 60)
+            await host.registry.open()
+            host.tables.isBroken = true
+            await host.registry.found(Self.passing, of: "up")
+            #expect(
+                host.reported.withLock { $0 } == OwnChecks(.current(version: 0), unstored: ["up": .init(status: "passing", output: "")]))
+            await host.registry.stop()
+        }
+    }
+
+    @Test("check times: a result is fresh for its TTL or for two intervals, and never if its age is unknown")
+    func times() async throws {
+        let (ttl, probe) = (
+            try CheckDefinition(try JSONValue(json: Array(#"{"Name":"up",\#(Self.ttl)}"#.utf8))),
+            try CheckDefinition(try JSONValue(json: Array(#"{"Name":"up",\#(Self.probe)}"#.utf8)))
+        )
+        func rest(_ times: CheckTimes?, _ check: CheckDefinition, after seconds: Int64...) -> [Int64?] {
+            seconds.map { times?.remainingTime(of: check, wall: Self.stop + $0 * 1_000).components.seconds }
+        }
+        var times = CheckTimes(runningAt: Self.stop, hasStopped: true)
+        #expect(rest(times, probe, after: -5, 0, 24, 25) == [0, 25, 1, 0] && rest(times, ttl, after: -4, 10, 30) == [30, 20, 0])
+        times.expiries["up"] = Self.stop + 10_000
+        #expect(rest(times, ttl, after: -5, 0, 10) == [0, 10, 0])
+        // A process that was killed may have had an update after it wrote the file.
+        times.hasStopped = false
+        #expect(rest(times, ttl, after: 0, 15) == [15, 0])
+        try await withDefinitions { [times] path in
+            #expect(CheckTimes.read(DiskFile(path)) == nil)
+            try DiskFile(path).replace(with: times.bytes, isDurable: false)
+            #expect(CheckTimes.read(DiskFile(path)) == times)
+            for damaged in ["", #"{"running_at":-9223372036854775808,"expiries":{"up":9223372036854775807}}"#] {
+                try Files.write(Array(damaged.utf8), to: path)
+                for check in [ttl, probe] { #expect(rest(CheckTimes.read(DiskFile(path)), check, after: 0) == [0]) }
+            }
+        }
+    }
+}

@@ -1,0 +1,124 @@
+// Goal: the lists of checks, a service's answer and SQL agree on the instances of doubted hosts, and follow their changes.
+
+import PatinaCore
+import PatinaIO
+import PatinaLogging
+import PatinaProtocol
+import TestSupport
+import Testing
+
+@testable import PatinaDiscovery
+@testable import PatinaFeeds
+@testable import PatinaHost
+@testable import PatinaServices
+@testable import PatinaStore
+
+@Suite struct ServedChecksTests {
+    private let catalogue = ServiceCatalogue(now: 1)
+
+    private static func service(_ node: String, _ name: String) -> [Value] {
+        [.text(node), .text(name), .text(name), .text("[]"), .text("{}"), .integer(80), .text(""), .integer(1), .text("patina")]
+    }
+
+    private static func check(_ node: String, _ name: String, _ status: String) -> [Value] {
+        [.text(node), .text(name), .text(name), .text(name), .text(""), .text(status), .text(""), .integer(1), .text("patina")]
+    }
+
+    private static func host(_ name: String, _ actor: ActorID, _ standing: HostStanding) -> ServiceHost {
+        let record = MemberRecord(actor: actor, address: Address(ipv4: 1, port: 1), generation: 1)
+        return ServiceHost(record: record, name: name, state: .alive, since: .zero, standing: standing)
+    }
+
+    /// Host `a` has the only `db`, and shares `web` with the trusted host `b`.
+    private func fill(_ standing: HostStanding) {
+        var update = CatalogueUpdate(isComplete: true, knowsMembers: true)
+        for (node, name) in [("a", "db"), ("a", "web"), ("b", "web")] {
+            update.set(Self.service(node, name), of: .services)
+            update.set(Self.check(node, name, "passing"), of: .checks)
+        }
+        update.setMembers([Self.host("a", ActorID(high: 1, low: 1), standing), Self.host("b", ActorID(high: 1, low: 2), .trusted)])
+        catalogue.apply(update)
+        catalogue.loaded()
+    }
+
+    private func failing(on node: String? = nil) -> [String]? {
+        catalogue.servedChecks(on: node)?.filter { $0.health != .passing }.map { "\($0.node)/\($0.id)" }
+    }
+
+    @Test("served checks: a doubted host passes only for the instances that have no healthy alternative")
+    func doubted() {
+        fill(.doubted(.restart))
+        #expect(failing() == ["a/_doubted:web"] && failing(on: "A") == failing() && failing(on: "b") == [])
+        // A change at another host changes this one's list.
+        let index = catalogue.index(of: .nodeChecks("a"))
+        var update = CatalogueUpdate()
+        update.set(Self.check("b", "web", "critical"), of: .checks)
+        catalogue.apply(update)
+        #expect(failing() == ["b/web"] && catalogue.index(of: .nodeChecks("a")) > index)
+    }
+
+    @Test(
+        "served checks: unknown health fails a list only if this node is the cause (doubt)",
+        arguments: [.isolation, .staleCopy, .restart, .disk] as [HostStanding.Doubt])
+    func unknown(doubt: HostStanding.Doubt) {
+        fill(.unknown(doubt))
+        #expect(failing() == (doubt == .isolation || doubt == .staleCopy ? nil : ["a/serfHealth"]) && failing(on: "b") == [])
+        let source = InstanceRows(catalogue, onlyPassing: false, requested: {})
+        func healthy(_ service: String?) -> [String]? {
+            (try? source.rows(of: service, tag: nil, mayWait: false))?.filter { $0[8] == .integer(1) }.map { $0[0].name }
+        }
+        // Only a full disk can last, so it must not fail the rows of all services.
+        #expect(healthy("db") == nil && healthy("web") == ["b"] && healthy(nil) == (doubt == .disk ? ["b"] : nil))
+    }
+
+    @Test("served checks: a copy that is out of date gives the healthy instances that it has, and no empty answer")
+    func staleCopy() {
+        fill(.failed)
+        func count(_ name: String) -> Int? { catalogue.instances(of: catalogue.service(name), upTo: .warning) { _ in true }?.count }
+        #expect(["web", "db", "none"].map(count) == [2, 1, 0])
+        var availability = Availability()
+        availability.isCopyCurrent = false
+        catalogue.availability.publish(availability)
+        #expect(["web", "db", "none"].map(count) == [2, nil, nil])
+    }
+
+    @Test("feed: a result stays in memory until the catalog has the row that replaces it")
+    func unstored() async throws {
+        let (sinks, onBarrier) = (Monitor<[String: TableInboxSink]>([:]), Monitor<(@Sendable () -> Void)?>(nil))
+        var backend = ScriptedBackend()
+        backend.onQuery = { (_, _) async throws(StoreError) in ScriptedBackend.rows(columns: CatalogueTable.allCases.flatMap(\.columns)) }
+        backend.onFollow = { table, sink in
+            if let sink = sink as? TableInboxSink {
+                sinks.withLock { $0[table] = sink }
+            } else {
+                onBarrier.withLock { $0.take() }?()
+                sink.open(SubscriptionID(.unmet))
+            }
+            return {}
+        }
+        @Sendable func commit(_ row: [Value], to table: CatalogueTable) {
+            let sink = sinks.withLock { $0[table.rawValue] }
+            sink?.take([.init(table: 0, after: row)], columns: table.columns)
+            sink?.endBatch(changesSchema: false)
+        }
+        let feed = CatalogueFeed(NodeDiscoveryHost(backend, host: "a", logger: .silent) { _ in }, into: catalogue)
+        let feeding = Task { await feed.run() }
+        defer { feeding.cancel() }
+        await feed.reload()
+        commit(Self.service("a", "web"), to: .services)
+        commit(Self.check("a", "web", "passing"), to: .checks)
+        var own = Self.host("a", backend.actor, .trusted)
+        own.unstored = ["web": .init(status: "critical", output: "")]
+        catalogue.availability.publish([backend.actor: own])
+        await feed.reload()
+        #expect(failing() == ["a/web"])
+
+        // The commit is delivered only if the feed waits for it.
+        onBarrier.withLock { $0 = { commit(Self.check("a", "web", "critical"), to: .checks) } }
+        let seen = OneShot<[String]?>()
+        _ = catalogue.wait(for: .health("web"), beyond: catalogue.index(of: .health("web"))) { seen.complete(failing()) }
+        own.unstored = [:]
+        catalogue.availability.publish([backend.actor: own])
+        #expect(await seen.wait(atMost: .seconds(60)) == ["a/web"])
+    }
+}

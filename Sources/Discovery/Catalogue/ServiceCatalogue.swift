@@ -89,11 +89,11 @@ public final class ServiceCatalogue: Sendable {
 
     /// The instances of a service that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
     ///
-    /// - Parameter worst: the worst health that the client accepts.
+    /// The parameters are those of `ServiceView.instances(upTo:isListing:where:)`.
     package func instances(
-        of view: ServiceView?, upTo worst: ServiceHealth, where isWanted: (ServiceView.Instance) -> Bool
+        of view: ServiceView?, upTo worst: ServiceHealth, isListing: Bool = false, where isWanted: (ServiceView.Instance) -> Bool
     ) -> [ServiceView.Instance]? {
-        guard let found = view.map({ $0.instances(upTo: worst, where: isWanted) }) ?? [] else { return nil }
+        guard let found = view.map({ $0.instances(upTo: worst, isListing: isListing, where: isWanted) }) ?? [] else { return nil }
         return found.contains { $0.health <= worst } || availability.isCopyCurrent ? found : nil
     }
 
@@ -200,9 +200,9 @@ public final class ServiceCatalogue: Sendable {
     /// - Returns: nil if that health is unknown, because this node is cut off or out of date.
     package func servedChecks(on node: String? = nil) -> [HealthCheck]? {
         var state = snapshot
-        var checks: [HealthCheck] = []
+        var (checks, known) = ([HealthCheck](), [String: Set<CatalogueState.Place>?]())
         for name in node.map({ state.hostName($0).map { [$0] } ?? [] }) ?? state.hosts.keys.sorted() {
-            guard let served = state.served(Self.checks(on: name, state), on: name) else { return nil }
+            guard let served = state.served(Self.checks(on: name, state), on: name, known: &known) else { return nil }
             checks += served
         }
         return checks
@@ -268,7 +268,7 @@ public final class ServiceCatalogue: Sendable {
             }
             return contents.state.takeChanged().flatMap { contents.waiters.removeValue(forKey: $0) ?? [] }
         }
-        for waiter in woken { waiter.wake() }
+        for waiter in woken.sorted(by: { $0.number < $1.number }) { waiter.wake() }
         changed()
     }
 

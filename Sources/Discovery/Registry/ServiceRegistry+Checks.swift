@@ -56,24 +56,26 @@ extension ServiceRegistry {
     ///
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
-        if (checks[id]?.heardAt ?? .zero) + timeout <= backend.now { try? await take(Self.expiredResult, of: id) }
-        // An update may have come while the expiry was being written.
-        let rest = (checks[id]?.heardAt ?? .zero) + timeout - backend.now
-        return rest > .zero ? rest : timeout
+        let heardAt = checks[id]?.heardAt
+        let rest = (heardAt ?? .zero) + timeout - backend.now
+        guard rest <= .zero else { return rest }
+        try? await take(Self.expiredResult, of: id)
+        // An update may have come while the expiry was being written, and may have expired too.
+        return checks[id]?.heardAt == heardAt ? timeout : .zero
     }
 
-    private func found(_ result: CheckResult, of id: String) async {
-        guard let check = checks[id]?.definition else { return }
-        // The thresholds protect the present status, and a stale one deserves no protection.
-        let isFirst = backlog.unverified.contains(id) && checks[id]?.found == nil
-        guard let settled = checks[id]?.streak.count(result, of: check) ?? (isFirst ? firstResult(result, of: id) : nil) else { return }
-        try? await take(settled, of: id)
-    }
-
-    /// One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
-    private func firstResult(_ result: CheckResult, of id: String) -> CheckResult? {
-        guard result.status < .critical, let stored = checks[id]?.result, stored.status >= .critical else { return result }
-        return stored
+    func found(_ result: CheckResult, of id: String) async {
+        guard let check = checks[id] else { return }
+        let (isFirst, isCritical) = (backlog.unverified.contains(id) && check.found == nil, check.result.status >= .critical)
+        var settled = checks[id]?.streak.count(result, of: check.definition)
+        if result.status >= .critical {
+            // The thresholds for failures protect a healthy status, unless it is stale.
+            if isFirst || isCritical { settled = result }
+        } else if isFirst, settled == nil {
+            // One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
+            settled = isCritical ? check.result : result
+        }
+        if let settled { try? await take(settled, of: id) }
     }
 
     /// - Parameter isReported: a client is waiting for the result to become visible.
@@ -85,9 +87,8 @@ extension ServiceRegistry {
         guard let check = checks[id] else { return }
         // A write in progress is about to change what the table holds.
         guard isBusy(check.definition.serviceID) || check.isChange(result, at: backend.now) else { return settle(id) }
-        let isWorse = result.status > check.written?.status ?? .passing
-        let watch = isWorse ? backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteUnstored(id) } } : nil
-        defer { watch?.cancel() }
+        let watch = backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteUnstored(id) } }
+        defer { watch.cancel() }
         if backlog.unstored[id] != nil { noteUnstored(id) }
         try await store(id, isShown: isReported)
     }

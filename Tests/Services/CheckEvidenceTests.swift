@@ -144,12 +144,12 @@ import Testing
         times.hasStopped = false
         #expect(rest(times, ttl, after: 0, 15) == [15, 0])
         try await withDefinitions { [times] path in
-            #expect(CheckTimes.read(DiskFile(path)) == nil)
-            try DiskFile(path).replace(with: times.bytes, isDurable: false)
-            #expect(CheckTimes.read(DiskFile(path)) == times)
+            #expect(CheckTimes.read(AgentFile(path)) == nil)
+            try AgentFile(path).replace(with: times.bytes, isDurable: false)
+            #expect(CheckTimes.read(AgentFile(path)) == times)
             for damaged in ["", #"{"running_at":-9223372036854775808,"expiries":{"up":9223372036854775807}}"#] {
                 try Files.write(Array(damaged.utf8), to: path)
-                for check in [ttl, probe] { #expect(rest(CheckTimes.read(DiskFile(path)), check, after: 0) == [0]) }
+                for check in [ttl, probe] { #expect(rest(CheckTimes.read(AgentFile(path)), check, after: 0) == [0]) }
             }
         }
     }

@@ -133,7 +133,7 @@ struct RegisteredHost {
 }
 
 extension ServiceRegistry.Files {
-    init(path: String) { self.init(definitions: DiskFile(path), times: DiskFile(path + "-times")) }
+    init(path: String) { self.init(definitions: AgentFile(path), times: AgentFile(path + "-times")) }
 }
 
 /// Gives a test a path of its own for definitions.

@@ -85,7 +85,7 @@ import Testing
             await registry.start()
             let deletions = backend.record.transactions.withLock { $0.flatMap(\.statements).filter { $0.sql.hasPrefix("DELETE") } }
             #expect(deletions.map(\.parameters) == [.positional([.text("h"), .text("c")])])
-            let kept = try ServiceJournal(DiskFile(path)).load()
+            let kept = try ServiceJournal(AgentFile(path)).load()
             #expect(kept.map(\.key) == [.init(kind: .service, id: "s")])
         }
     }

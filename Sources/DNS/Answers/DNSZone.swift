@@ -355,17 +355,6 @@ struct DNSZone {
         }
     }
 
-    /// Quotes an attribute name as in RFC 1464: equals signs, backquotes, and leading or trailing whitespace.
-    static func quoted(_ key: String) -> String {
-        let blanks: Set<Character> = [" ", "\t"]
-        let start = key.prefix { blanks.contains($0) }.count
-        let end = key.count - key.reversed().prefix { blanks.contains($0) }.count
-        return key.enumerated().reduce(into: "") { text, next in
-            if next.element == "=" || next.element == "`" || next.offset < start || next.offset >= end { text.append("`") }
-            text.append(next.element)
-        }
-    }
-
     /// Decodes the hexadecimal address in a name under `addr`.
     private func encodedAddress(_ digits: String, _ type: DNSType) -> DNSAnswer? {
         let address: Address
@@ -394,16 +383,6 @@ struct DNSZone {
         case nil: name = nil
         }
         return name.map { DNSAnswer(answers: [DNSRecord(ttl: 0, content: .pointer($0))]) }
-    }
-
-    private static func address(reversed labels: [String]) -> Address? {
-        let parts = labels.dropLast(2).reversed()
-        if labels[labels.count - 2] == "in-addr" { return Address(parts.joined(separator: ".") + ":0") }
-        let digits = parts.joined()
-        guard parts.count == 32, digits.utf8.count == 32, let high = UInt64(digits.prefix(16), radix: 16),
-            let low = UInt64(digits.suffix(16), radix: 16)
-        else { return nil }
-        return Address(high: high, low: low, port: 0)
     }
 
     /// The answer for a name without records. An empty non-terminal must not get NXDOMAIN (RFC 8020), because resolvers that query label by

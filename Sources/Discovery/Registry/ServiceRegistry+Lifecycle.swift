@@ -19,7 +19,8 @@ extension ServiceRegistry {
             while await backend.sleep(for: pause), let next = await self?.runRound() { pause = next }
         }
         let timekeeper = backend.start { await self.keepTimes() }
-        (tasks, self.timekeeper) = ([rounds, timekeeper, backend.start { await self.failUnverifiedChecks() }], timekeeper)
+        self.timekeeper = timekeeper
+        tasks = [rounds, timekeeper, backend.start { await self.failUnverifiedChecks() }, backend.start { await self.keepRows() }]
     }
 
     /// Waits until the stored registrations are read, and the host knows whether their results are fresh. This needs no database.

@@ -18,20 +18,28 @@ extension ServiceRegistry {
     /// Whether rows without a local registration can safely be deleted.
     private var removesStrayRows: Bool { hasNamesakes == false && knowsAll }
 
+    /// Restores the rows of registered services between the rounds, until the task is cancelled. Earlier writes that arrive late can undo
+    /// them, such as the deletions of this host's predecessor, and the services would be missing everywhere until the next round.
+    func keepRows() async {
+        while await backend.sleep(for: max(Limits.rowsPause, Limits.pausePerRow * (services.count + checks.count))) {
+            await reconcileRows(keepingStrays: true)
+        }
+    }
+
     /// Compares all rows and writes only those that differ, because every write is replicated to every host.
     ///
     /// As in Consul, rows without a local registration are deleted; otherwise a reinstalled host would keep its predecessor's services
     /// forever. While another host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
-    func reconcileRows() async {
+    func reconcileRows(keepingStrays: Bool = false) async {
         let isEmpty = services.isEmpty && checks.isEmpty
-        guard !isEnding, !isEmpty || removesStrayRows else { return }
+        guard !isEnding, !isEmpty || removesStrayRows && !keepingStrays else { return }
         do {
             if !isEmpty { _ = try await ServiceTables.provide(backend) }
-            let wrong = try await differingServices() + differingChecks()
+            let wrong = try await (differingServices() + differingChecks()).filter { !$0.isLeftOver || !keepingStrays }
             for part in wrong.parts(of: Limits.statements) { try await write(part) }
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
-            if !isEnding {
+            if !isEnding, !keepingStrays {
                 backend.log(.warning, "failed to reconcile the registered services with their tables", ["reason": "\(error)"])
             }
         }

@@ -22,6 +22,8 @@ public actor ServiceRegistry {
         static let statements = 500
         /// How long a host must be no member before its rows are deleted.
         static let forgottenHostTime: Duration = .seconds(24 * 3_600)
+        /// The pause between two comparisons of this host's rows with its registrations. It grows with their number.
+        static let (rowsPause, pausePerRow) = (Duration.seconds(5), Duration.milliseconds(3))
         /// How long a check with a stale result may take to produce a new one after the start.
         static let verifyingTime: Duration = .seconds(1)
         /// A result that takes longer to write counts as not stored, because another program may hold the database's lock.

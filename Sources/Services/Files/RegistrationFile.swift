@@ -10,10 +10,10 @@ package struct RegistrationFile {
     package init(database: String) { path = database + "-services" }
 
     /// The registrations, and the times of their checks.
-    package var files: ServiceRegistry.Files { .init(definitions: DiskFile(path), times: DiskFile(path + "-times")) }
+    package var files: ServiceRegistry.Files { .init(definitions: AgentFile(path), times: AgentFile(path + "-times")) }
 
     package var exists: Bool { Files.exists(path) }
 
     /// Whether the file has any registrations. False if it cannot be read.
-    package var hasRegistrations: Bool { ServiceRegistry.hasRegistrations(in: DiskFile(path)) }
+    package var hasRegistrations: Bool { ServiceRegistry.hasRegistrations(in: AgentFile(path)) }
 }

@@ -2,7 +2,7 @@ import Glibc
 import PatinaIO
 
 /// A `LocalFile` of an agent.
-package struct DiskFile: LocalFile {
+package struct AgentFile: LocalFile {
     package let path: String
 
     package init(_ path: String) { self.path = path }

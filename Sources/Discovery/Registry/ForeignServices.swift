@@ -3,6 +3,9 @@ import PatinaJSON
 import PatinaStore
 
 /// External services: those on hosts that run no agent. Patina does not check them; the client that registers them reports their health.
+///
+/// Clients may reach any agent, so the latest request must win, also after a partition. Each request therefore stamps the rows that it
+/// names, even those that it leaves as they are.
 extension ServiceRegistry {
     /// Writes a host, a service and checks, given in the format of Consul's `/v1/catalog/register`.
     public func registerForeign(_ document: JSONValue) async throws(RegistryError) {
@@ -10,15 +13,16 @@ extension ServiceRegistry {
         let node = try Self.node(in: document)
         await enter(Self.lock(of: node))
         defer { leave(Self.lock(of: node)) }
-        var changes = try await hostChange(document, node).map { [$0] } ?? []
+        let stamps = try await stamps(on: node)
+        var changes = try await hostChange(document, node, stamp: stamps.host).map { [$0] } ?? []
         var service: ServiceDefinition?
         if let given = document["Service"] {
             let definition = try Self.externalService(given)
-            changes.append(rows.put(definition, on: node).with(try await details(of: definition, on: node)))
+            changes.append(rows.put(definition, on: node).with(try await details(of: definition, on: node)).stamped(stamps.others))
             service = definition
         }
         for check in (document["Checks"]?.array ?? []) + [document["Check"]].compactMap(\.self) where !check.isUnset {
-            changes.append(try await checkChange(check, on: node, beside: service))
+            changes.append(try await checkChange(check, on: node, beside: service).stamped(stamps.others))
         }
         try await settleClaim(of: node, before: changes)
         try await write(changes)
@@ -36,15 +40,29 @@ extension ServiceRegistry {
         }
         if let check = document["CheckID"]?.string, !check.isEmpty { wanted.append((.checks, "id", check)) }
         if wanted.isEmpty { wanted = [(.services, "node", node), (.checks, "node", node), (.nodes, "node", node)] }
+        let stamps = try await stamps(on: node)
         var changes: [ServiceRowChange] = []
         for (table, column, value) in wanted {
             let (rows, id) = ("FROM \(table.rawValue) WHERE node = ?1", table == .nodes ? "''" : "id")
-            for row in try await select("SELECT \(id) \(rows) AND \(column) = ?2", [.text(node), .text(value)]) {
-                let deletion = Statement("DELETE \(rows) AND \(id) = ?2", .positional([.text(node), row[0]]))
-                changes.append(.init(statement: deletion, table: table, place: .init(node: node, id: row[0].name), details: DetailFields()))
+            let stamp = table == .nodes ? stamps.host : stamps.others
+            var found = try await select("SELECT \(id) \(rows) AND \(column) = ?2", [.text(node), .text(value)]).map { $0[0] }
+            // An earlier registration may not have arrived yet.
+            if found.isEmpty, stamp != nil, table == .nodes || column == "id" { found = [.text(table == .nodes ? "" : value)] }
+            for key in found {
+                let deletion = Statement("DELETE \(rows) AND \(id) = ?2", .positional([.text(node), key]))
+                changes.append(
+                    .init(statement: deletion, table: table, place: .init(node: node, id: key.name), details: DetailFields(), stamp: stamp))
             }
         }
         try await write(changes)
+    }
+
+    /// The stamps of a request, for the host's row and for its services and checks. Those of a member belong to its agent, and get none:
+    /// a stamp would undo the agent's concurrent writes, such as a failed check or a deregistration.
+    private func stamps(on node: String) async throws(RegistryError) -> (host: UInt64, others: UInt64?) {
+        let stamp = RowStamp.stamp(milliseconds: backend.wall, tieBreaker: backend.seed())
+        let hasAgent = try await isMember(node) || node == rows.host
+        return (stamp, hasAgent ? nil : stamp)
     }
 
     private static func node(in document: JSONValue) throws(RegistryError) -> String {
@@ -60,9 +78,9 @@ extension ServiceRegistry {
     }
 
     /// Returns nil if the host stays as it is. As in Consul, `SkipNodeUpdate` applies only to a host that exists.
-    private func hostChange(_ document: JSONValue, _ node: String) async throws(RegistryError) -> ServiceRowChange? {
-        let address = document["Address"]?.string ?? ""
-        if document["SkipNodeUpdate"] == .boolean(true) {
+    private func hostChange(_ document: JSONValue, _ node: String, stamp: UInt64) async throws(RegistryError) -> ServiceRowChange? {
+        let (address, skipsUpdate) = (document["Address"]?.string ?? "", document["SkipNodeUpdate"] == .boolean(true))
+        if skipsUpdate {
             let isKnown = try await !select("SELECT 1 FROM consul_nodes WHERE node = ?", [.text(node)]).isEmpty
             if isKnown { return nil }
             if try await isMember(node) { return nil }
@@ -71,7 +89,8 @@ extension ServiceRegistry {
         }
         let details = DetailFields(document, of: .node)
         if let id = details["ID"]?.string { try await validate(id: id, of: node) }
-        return rows.put(node, address: address, meta: document["NodeMeta"] ?? .null).with(details)
+        // With `SkipNodeUpdate`, the row must not replace one that has not arrived yet.
+        return rows.put(node, address: address, meta: document["NodeMeta"] ?? .null).with(details).stamped(skipsUpdate ? nil : stamp)
     }
 
     /// Two hosts with one ID would share their health in clients such as Traefik.

@@ -6,10 +6,11 @@ import PatinaStore
 /// Writes `consul_details`, always in transactions of its own, because older nodes defer every transaction that touches this table.
 extension ServiceRegistry {
     struct DetailsWrite {
-        var key: RecordDetails.Key
-        var statement: Statement
+        var statements: [Statement]
         /// See `DetailsUpdate.isUrgent`.
         var isUrgent: Bool
+        /// It may share the transaction of the urgent writes.
+        var canGoFirst: Bool
     }
 
     /// Writes rows with their details, and waits until the local catalog has them if `isShown`.
@@ -21,11 +22,10 @@ extension ServiceRegistry {
         let details = try await detailsWrites(for: changes)
         // One transaction is enough for all details that can go first.
         let goFirst = details.contains(where: \.isUrgent)
-        let first = details.filter { goFirst && ($0.isUrgent || $0.key.kind == .check) }
-        try await write(details: first)
-        try await write(changes.map(\.statement))
+        try await write(details: details.filter { goFirst && $0.canGoFirst })
+        try await write(changes.map(\.statement) + changes.compactMap(\.rowStamp))
         do throws(RegistryError) {
-            try await write(details: details.filter { !goFirst || !($0.isUrgent || $0.key.kind == .check) })
+            try await write(details: details.filter { !goFirst || !$0.canGoFirst })
         } catch {
             // The main rows are committed, so the registration stands.
             if !isEnding { backend.log(.warning, "failed to write the details of a service or check", ["reason": "\(error)"]) }
@@ -35,7 +35,7 @@ extension ServiceRegistry {
 
     private func write(details: [DetailsWrite]) async throws(RegistryError) {
         guard !details.isEmpty else { return }
-        do throws(StoreError) { _ = try await backend.transact(details.map(\.statement)) } catch {
+        do throws(StoreError) { _ = try await backend.transact(details.flatMap(\.statements)) } catch {
             throw RegistryError("\(error)", .failed)
         }
     }
@@ -58,8 +58,14 @@ extension ServiceRegistry {
                 if row.isCurrent || !isPending { next = nil }
             }
             let update = DetailsUpdate(key, fields, next: next, present: present)
-            guard let statement = update.statement(replacing: stored[key]) else { continue }
-            writes.append(DetailsWrite(key: key, statement: statement, isUrgent: update.isUrgent))
+            let stamp = change.detailsStamp.map { [$0] } ?? []
+            if let statement = update.statement(replacing: stored[key]) {
+                let canGoFirst = update.isUrgent || key.kind == .check
+                writes.append(DetailsWrite(statements: [statement] + stamp, isUrgent: update.isUrgent, canGoFirst: canGoFirst))
+            } else if !stamp.isEmpty, await !hasOlderMembers() {
+                // The details of an earlier, concurrent registration may have this row's mark too, so unchanged ones must beat them.
+                writes.append(DetailsWrite(statements: stamp, isUrgent: false, canGoFirst: true))
+            }
         }
         return writes
     }

@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaJSON
+import PatinaStore
 
 /// An upsert or deletion of one row in a service table.
 struct ServiceRowChange: Sendable {
@@ -11,13 +12,26 @@ struct ServiceRowChange: Sendable {
     var details: DetailFields?
     /// The row's mark after the write (`RecordDetails`).
     var mark = JSONValue.null
+    /// The time by which the row and its details beat concurrent writes (`RowStamp`). Nil for the rows of agents, which have one writer.
+    var stamp: UInt64?
 
     var detailsKey: RecordDetails.Key {
         RecordDetails.Key(node: place.node, kind: table == .services ? .service : table == .checks ? .check : .node, id: place.id)
     }
 
     func with(_ details: DetailFields?, mark: JSONValue? = nil) -> ServiceRowChange {
-        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark ?? self.mark)
+        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark ?? self.mark, stamp: stamp)
+    }
+
+    func stamped(_ stamp: UInt64?) -> ServiceRowChange {
+        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark, stamp: stamp)
+    }
+
+    var rowStamp: Statement? { stampStatement(table.rawValue, ["node", "id"], [.text(place.node), .text(place.id)]) }
+    var detailsStamp: Statement? { stampStatement("consul_details", RecordDetails.columns, detailsKey.values) }
+
+    private func stampStatement(_ table: String, _ columns: [String], _ key: [Value]) -> Statement? {
+        stamp.map { RowStamp(table: table, key: zip(columns, key).map { .init(name: $0, value: $1) }, stamp: $0).statement }
     }
 
     /// Whether a row already has these values, ignoring the timestamp.

@@ -102,6 +102,8 @@ struct TransactionFolder {
             delete(try find(event.table, event.key, rowid: event.rowid, isNewRow: false))
         case .move:
             try move(event)
+        case .stamp:
+            try stamp(event)
         case .undone: break
         }
     }
@@ -199,6 +201,27 @@ struct TransactionFolder {
             result.rows[new].cells.append(PendingRow.Cell(clock: clock, value: change.value))
         }
         for change in changes where change.isChanged { write(new, change.column, change.value) }
+    }
+
+    /// Starts a new incarnation of a row or its tombstone. The causal length always rises, so the write beats those that its node has seen,
+    /// whatever the clocks say.
+    @inline(never)
+    private mutating func stamp(_ event: CaptureBuffer.Event) throws(StoreError) {
+        guard !event.payload.isEmpty else { return }
+        var position = event.payload.lowerBound
+        let least = buffer.readVarint(&position)
+        let row = try find(event.table, event.key, rowid: event.rowid, isNewRow: least & 1 == 0)
+        if least & 1 == 1 {
+            delete(row)
+            insert(row, rowid: event.rowid, values: position..<event.payload.upperBound)
+            // Nodes whose clocks are behind the row count up to the same causal length. Their rows must not be mixed then.
+            materialize(row)
+            for cell in result.rows[row].cells.indices { result.rows[row].cells[cell].clock.columnVersion = least }
+        } else {
+            createRow(row, rowid: result.rows[row].rowid, alwaysWithSentinel: false)
+            delete(row)
+        }
+        result.rows[row].causalLength = max(result.rows[row].causalLength, least)
     }
 
     // MARK: Cells

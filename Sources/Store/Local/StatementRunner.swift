@@ -111,6 +111,12 @@ final class StatementRunner {
                 if try connection.analyze(analysis) { hasNewStatistics = true }
                 return StatementResult(rowsAffected: 0, duration: .zero, rows: nil)
             }
+            // SQLite cannot compile a stamp. Looking for it only here costs other statements nothing.
+            if let stamp = RowStamp(statement) {
+                context.phase = .own
+                try stamp.capture(replica)
+                return StatementResult(rowsAffected: 0, duration: .zero, rows: nil)
+            }
             if let refusal = context.refusal ?? QueryTables.refusal(of: error) {
                 throw .statementRefused(message: refusal, sql: statement.sql)
             }

@@ -58,7 +58,7 @@ struct WriteLog {
             case .insert: all[place].inserted += 1
             case .update, .move: all[place].updated += 1
             case .delete: all[place].deleted += 1
-            case .undone: break
+            case .stamp, .undone: break
             }
         }
         return all

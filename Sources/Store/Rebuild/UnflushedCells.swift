@@ -31,7 +31,7 @@ struct UnflushedCells {
                     cells[Array(buffer.bytes[event.key]), default: []].insert(layout.columns[Int(buffer.readVarint(&offset))].wireID)
                     _ = buffer.skipValue(&offset)
                 }
-            case .delete, .undone: break
+            case .delete, .stamp, .undone: break
             }
         }
     }

@@ -33,7 +33,7 @@ struct CaptureTranslator {
                 records.copy(event, from: buffer, table: index, payload: buffer.bytes[event.payload])
             } else if event.kind == .delete || !changed.contains(layout.wireID) && layout.wireColumns == table.wireColumns {
                 data.copy(event, from: buffer, table: index, payload: buffer.bytes[event.payload])
-            } else {
+            } else if event.kind != .stamp {
                 let payload = try payload(of: event, layout, table)
                 if event.kind != .update || !payload.isEmpty { data.copy(event, from: buffer, table: index, payload: payload[...]) }
             }

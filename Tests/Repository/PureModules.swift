@@ -10,8 +10,11 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var modules: Set<String> = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Sim"]
+        var modules = synchronous.union(["Discovery"])
     }
+
+    /// Discovery has tasks, but starts them only through its host, which runs them in a fixed order in the simulator.
+    private static let synchronous: Set = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Sim"]
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.
     static let bans: [Ban] = [
@@ -19,10 +22,12 @@ enum PureModules {
         Ban(identifier: "Dispatch", instead: "events and effects"),
         Ban(identifier: "DispatchQueue", instead: "events and effects"),
         Ban(identifier: "Thread", instead: "events and effects"),
-        Ban(identifier: "await", instead: "events and effects"),
-        Ban(identifier: "async", instead: "events and effects"),
-        Ban(identifier: "Task", instead: "events and effects"),
-        Ban(identifier: "actor", instead: "a value type that one owner mutates"),
+        Ban(identifier: "await", instead: "events and effects", modules: synchronous),
+        Ban(identifier: "async", instead: "events and effects", modules: synchronous),
+        Ban(identifier: "Task", instead: "events and effects", modules: synchronous),
+        Ban(identifier: "Task {", instead: "DiscoveryHost.start", modules: ["Discovery"]),
+        Ban(identifier: "Task.sleep(", instead: "DiscoveryHost.sleep", modules: ["Discovery"]),
+        Ban(identifier: "actor", instead: "a value type that one owner mutates", modules: synchronous),
         Ban(identifier: "Mutex", instead: "a value type that one owner mutates", modules: ["Core", "Protocol"]),
         Ban(identifier: "Date(", instead: "the `now` argument"),
         Ban(identifier: "UUID(", instead: "ActorID.random(using:)"),

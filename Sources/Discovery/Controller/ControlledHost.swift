@@ -188,7 +188,9 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
 
     func hasKnownHost(named name: String) async -> Bool { running?.context.knownHosts.hosts.values.contains { $0.name == name } == true }
 
-    func removals() async throws(StoreError) -> [HostRemoval] { running?.context.records(of: .removal).compactMap { HostRemoval($0) } ?? [] }
+    func removals() async throws(StoreError) -> [HostRemoval] {
+        running?.context.records(of: .removal).compactMap { HostRemoval($0) } ?? []
+    }
 
     func record(_ removals: [HostRemoval]) async throws(StoreError) {
         try await write { store, versions throws(StoreError) in

@@ -32,7 +32,9 @@ final class TombstoneController: Controller {
         } then: { [self] result, context in
             isWriting = false
             guard case .success(let (absence, writer)) = result else { return }
-            if writer != outdated?.writer { outdated = writer.map { ($0, context.now) } }
+            // The row's insertion may only be withheld.
+            let named = context.node.withheldVersions.isEmpty ? writer : nil
+            if named != outdated?.writer { outdated = named.map { ($0, context.now) } }
             if let absence, longAbsence == nil { context.log(.warning, Symptom.longAbsence(absence).text) }
             longAbsence = absence.map(Symptom.longAbsence)
         }

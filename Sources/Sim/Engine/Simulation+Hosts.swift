@@ -51,7 +51,7 @@ extension Simulation {
             if isPostponed { host.isSchemaWorkScheduled = false } else { try applySchema(to: store, of: host) }
             if settings.runsServices, sqlRunner != nil { _ = try store.applySchema(scenario.builtInTables(beside: scenario.schema)) }
             try preload(store, of: host)
-            let database = try read(store)
+            let database = try OpenedDatabase(store, in: scenario)
             adopt(store.actor, at: host)
             let core = makeHost(at: host, settings, database, store: store, hasAppliedFiles: !isPostponed)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
@@ -69,13 +69,6 @@ extension Simulation {
             return false
         }
         return true
-    }
-
-    private func read(_ store: Store) throws(StoreError) -> OpenedDatabase {
-        guard agents == nil else { return try OpenedDatabase(store) }
-        var database = OpenedDatabase(actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members())
-        if scenario.hasDisks { (database.life, database.former) = (store.life, store.former) }
-        return database
     }
 
     /// Creates the node and the controllers of a host's next process.
@@ -96,23 +89,13 @@ extension Simulation {
         if host.wire == .laterMinor { configuration.limits.datagramBytes -= WireTranslator.laterFieldBytes }
         if let mutant { injector.mutate(&configuration, by: mutant) }
         let core = Host(
-            settings, configuration, database, environment(of: host, store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
+            settings, configuration, database, host.environment(store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
         if host.settings.machine.mutant == .handoverSampled { core.node.sampleHandover() }
         if host.settings.machine.mutant == .positionsEmpty { core.node.ignorePositions() }
         // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { core.node.hideMembers() }
         nodeLogs?.begin(host.index, wall: host.wall.nanoseconds, now: clock.now, configuration: configuration, database: database)
         return core
-    }
-
-    private func environment(of host: SimulatedHost, _ store: Store?, hasAppliedFiles: Bool) -> HostEnvironment {
-        let details = MemberDetails(cluster: 1, member: nil, hasCorrosionForms: false)
-        var environment = HostEnvironment(isFirst: host.isFirst, memberDetails: details) {
-            guard let store else { return 0 }
-            return store.waitingVersions - (store.isPausing ? (try? store.tableReplication().waitingVersions) ?? 0 : 0)
-        }
-        environment.hasAppliedFiles = hasAppliedFiles
-        return environment
     }
 
     /// Starts the node of a newly created process.

@@ -37,6 +37,16 @@ extension SimulatedHost {
         return host
     }
 
+    func environment(_ store: Store?, hasAppliedFiles: Bool) -> HostEnvironment {
+        let details = MemberDetails(cluster: 1, member: nil, hasCorrosionForms: false)
+        var environment = HostEnvironment(isFirst: isFirst, memberDetails: details) {
+            guard let store else { return 0 }
+            return store.waitingVersions - (store.isPausing ? (try? store.tableReplication().waitingVersions) ?? 0 : 0)
+        }
+        environment.hasAppliedFiles = hasAppliedFiles
+        return environment
+    }
+
     private var withheldFeatures: MemberFeatures {
         guard nextWire != .earlier else { return MemberFeatures(rawValue: .max) }
         // Only agents use these.
@@ -45,5 +55,17 @@ extension SimulatedHost {
         if !settings.machine.copies || light != nil { features.insert(.snapshots) }
         if !settings.machine.reportsHealth { features.insert(.healthReports) }
         return features
+    }
+}
+
+extension OpenedDatabase {
+    /// Reads what the scenario's kind of host uses.
+    init(_ store: Store, in scenario: Scenario) throws(StoreError) {
+        if scenario.node.machine.isAgent {
+            try self.init(store)
+        } else {
+            self.init(actor: store.actor, generation: store.generation, ledger: store.ledger, members: try store.members())
+            if scenario.hasDisks { (life, former) = (store.life, store.former) }
+        }
     }
 }

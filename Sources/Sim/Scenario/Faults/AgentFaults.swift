@@ -22,17 +22,20 @@ extension FaultKind {
     package static let randomDrop = "random-drop"
 
     /// The fault kinds that need the controllers of an agent.
-    package static let agents: [FaultKind] = [
-        command("random-kv", "each of the nodes puts or deletes one of a few keys of the key-value store") { _ in .keyWrite },
-        command(
-            "random-serial", "each of the nodes inserts a row with a serial key",
-            keys: [FaultKey("bits", .word(["16", "32", "64"]), .word("64"), "the size of the key")]
-        ) { .serialInsert(Int($0.word("bits")).flatMap(IdentityWidth.init) ?? .big) },
-        command("random-token", "each of the nodes creates, rotates or revokes one of a few cluster tokens") { _ in .tokenChange },
-        command(randomDrop, "each of the nodes creates, fills or drops a table, or reverts a drop, in a shared schema") { _ in .tableDrop },
-        put,
-        absence,
-    ] + services
+    package static let agents: [FaultKind] =
+        [
+            command("random-kv", "each of the nodes puts or deletes one of a few keys of the key-value store") { _ in .keyWrite },
+            command(
+                "random-serial", "each of the nodes inserts a row with a serial key",
+                keys: [FaultKey("bits", .word(["16", "32", "64"]), .word("64"), "the size of the key")]
+            ) { .serialInsert(Int($0.word("bits")).flatMap(IdentityWidth.init) ?? .big) },
+            command("random-token", "each of the nodes creates, rotates or revokes one of a few cluster tokens") { _ in .tokenChange },
+            command(randomDrop, "each of the nodes creates, fills or drops a table, or reverts a drop, in a shared schema") { _ in
+                .tableDrop
+            },
+            put,
+            absence,
+        ] + services
 
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command

@@ -35,7 +35,9 @@ extension FaultKind {
             keys: [FaultKey("as", .word(["refusal", "hang"]), .word("refusal"), "whether a probe fails at once, or by its timeout")],
             lasts: true
         ) { .fail(hangs: $0.word("as") == "hang") },
-        service("random-service", "each of the nodes registers, drains or deregisters one of the services, or its backend fails or recovers") {
+        service(
+            "random-service", "each of the nodes registers, drains or deregisters one of the services, or its backend fails or recovers"
+        ) {
             .random(seed: $0.random.next())
         },
     ]

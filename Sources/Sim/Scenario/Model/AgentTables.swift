@@ -1,7 +1,6 @@
 import PatinaDiscovery
 import PatinaHost
 import PatinaStore
-import PatinaStore
 
 /// The built-in tables of a simulated agent. The first write creates each.
 package enum AgentTables {

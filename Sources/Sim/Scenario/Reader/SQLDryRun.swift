@@ -162,7 +162,9 @@ extension ScenarioReader {
         guard scenario.hasCustomSQL else { return }
         var stages: [SQLDryRun] = []
         for schema in [scenario.schema] + scenario.faults.map(\.schemaFiles) where !schema.isEmpty {
-            do throws(StoreError) { stages.append(try SQLDryRun(try probe(schema + scenario.builtInTables(beside: schema), &probes))) } catch {
+            do throws(StoreError) {
+                stages.append(try SQLDryRun(try probe(schema + scenario.builtInTables(beside: schema), &probes)))
+            } catch {
                 throw top.error("schema", "the schema is refused: \(error)")
             }
         }

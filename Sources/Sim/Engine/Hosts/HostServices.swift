@@ -68,7 +68,10 @@ final class SimulatedInstance: @unchecked Sendable {
     private func update() {
         let isDead = isRegistered == false || isDrained == true || !failures.isEmpty && !checks.contains(.none)
         let isLive = isRegistered == true && isDrained == false && (failures.isEmpty || checks == [.none])
-        guard isDead || isLive else { return truth = nil }
+        guard isDead || isLive else {
+            truth = nil
+            return
+        }
         if truth?.isHealthy != isLive { truth = (isLive, clock.now + Self.checkTime) }
     }
 }

@@ -18,7 +18,9 @@ final class ServiceCluster: @unchecked Sendable {
     /// Called after every update of a host's catalog.
     var catalogueChanged: (SimulatedHost) -> Void = { _ in }
 
-    init(_ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport, _ subscribers: SubscriberPool) {
+    init(
+        _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport, _ subscribers: SubscriberPool
+    ) {
         (self.hosts, self.transport, self.subscribers, clock) = (hosts, transport, subscribers, findings.clock)
         machines = hosts.map { _ in HostServices(clock: findings.clock) }
         names = Set(faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] }).sorted()
@@ -41,7 +43,9 @@ final class ServiceCluster: @unchecked Sendable {
         } else {
             checker.disturbances.hosts[index].crashedAt = clock.now
         }
-        process.agent?.services = ServiceProcess(of: process, at: host, machines[index], subscribers, clock: clock) { [unowned self] in
+        process.agent?.services = ServiceProcess(of: process, at: host, machines[index], clock: clock) { [unowned self] in
+            subscribers.scheduleTurn(at: hosts[index])
+        } changed: { [unowned self] in
             guard let services = hosts[index].services, services.controller.isRunning else { return }
             // A wrong answer may last for less than a second.
             if !services.isStopping { checker.check(services.catalogue, of: hosts[index], services: names) }

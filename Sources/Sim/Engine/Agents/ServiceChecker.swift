@@ -41,9 +41,12 @@ final class ServiceChecker {
             let answer = Self.answer(of: catalogue, for: service)
             let required = hosts.filter { isLive(service, on: $0, for: observer) }
             let certain = required.filter { isPast(disturbances.hosts[$0.index].awayAt) }
-            if let missing = certain.first(where: { answer?.contains($0.name) != true }) ?? (answer?.isEmpty == false ? nil : required.first) {
+            if let missing = certain.first(where: { answer?.contains($0.name) != true })
+                ?? (answer?.isEmpty == false ? nil : required.first)
+            {
                 let what = answer == nil ? "gives an error for" : "does not serve"
-                findings.violated(.liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
+                findings.violated(
+                    .liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
             }
             findings.outcome.liveInstances += UInt64(required.count)
             if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
@@ -57,8 +60,11 @@ final class ServiceChecker {
                 }
                 let since = excused[key] ?? now
                 excused[key] = since
-                if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) { continue }
-                findings.violated(.deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
+                if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) {
+                    continue
+                }
+                findings.violated(
+                    .deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
             }
         }
     }
@@ -89,7 +95,8 @@ final class ServiceChecker {
         if host !== observer, isPast(state.reachedAt[observer.index]), isPast(state.troubledAt) || !host.isUp, !hasClone(host) {
             return "which it has not been able to reach since \(state.reachedAt[observer.index])"
         }
-        guard let truth = services[host.index].instance(of: service).truth, !truth.isHealthy, isPast(truth.since), areInTouch(host, observer),
+        guard let truth = services[host.index].instance(of: service).truth, !truth.isHealthy, isPast(truth.since),
+            areInTouch(host, observer),
             isPast(state.starts[0])
         else { return nil }
         return "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)"

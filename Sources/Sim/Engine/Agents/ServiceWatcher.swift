@@ -38,7 +38,9 @@ final class ServiceWatcher: @unchecked Sendable {
         guard let catalogue = catalogues[position] else { return }
         isWoken = false
         let waiting = copy.flatMap { copy in
-            indexes.wait(for: topic, beyond: copy.index, in: catalogue, atMost: Self.waitTime, now: now) { [weak self] in self?.isWoken = true }
+            indexes.wait(for: topic, beyond: copy.index, in: catalogue, atMost: Self.waitTime, now: now) { [weak self] in
+                self?.isWoken = true
+            }
         }
         if let waiting { query = (catalogue, waiting.number, now + waiting.duration) } else { take(from: catalogue, topic) }
     }
@@ -50,7 +52,10 @@ final class ServiceWatcher: @unchecked Sendable {
     }
 
     private func checkWait(at catalogue: ServiceCatalogue) {
-        guard let answer = ServiceChecker.answer(of: catalogue, for: service), answer != copy?.answer else { return outdatedSince = nil }
+        guard let answer = ServiceChecker.answer(of: catalogue, for: service), answer != copy?.answer else {
+            outdatedSince = nil
+            return
+        }
         let since = outdatedSince ?? findings.clock.now
         outdatedSince = since
         guard findings.clock.now - since >= Self.tolerance else { return }

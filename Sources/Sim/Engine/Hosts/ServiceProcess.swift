@@ -18,15 +18,17 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     private unowned let process: Process
     private let services: HostServices
     private let clock: VirtualClock
-    private let subscribers: SubscriberPool
+    private let scheduleTurn: () -> Void
     private let changed: @Sendable () -> Void
 
-    /// - Parameter changed: called after every update of the catalog.
+    /// - Parameters:
+    ///   - scheduleTurn: has the host's subscriptions updated.
+    ///   - changed: called after every update of the catalog.
     init(
-        of process: Process, at host: SimulatedHost, _ services: HostServices, _ subscribers: SubscriberPool, clock: VirtualClock,
+        of process: Process, at host: SimulatedHost, _ services: HostServices, clock: VirtualClock, scheduleTurn: @escaping () -> Void,
         changed: @escaping @Sendable () -> Void
     ) {
-        (self.process, self.host, self.services, self.subscribers) = (process, host, services, subscribers)
+        (self.process, self.host, self.services, self.scheduleTurn) = (process, host, services, scheduleTurn)
         (self.clock, self.changed) = (clock, changed)
         for file in [services.definitions, services.times] {
             file.isWritable = { [unowned host] in host.disk?.faults.capacity == nil && host.disk?.faults.writeErrors == 0 }
@@ -114,13 +116,17 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     func read(_ query: Statement) throws(StoreError) -> (columns: [String], rows: [[Value]]) { try process.answer(to: query) }
 
     func subscribe(toTable table: String, into sink: any RowTableSink) -> () -> Void {
-        guard let subscriptions = process.queries?.subscriptions, let number = subscriptions.subscribeToTable(table, sink) else { return {} }
-        subscribers.scheduleTurn(at: host)
+        guard let subscriptions = process.queries?.subscriptions, let number = subscriptions.subscribeToTable(table, sink) else {
+            return {}
+        }
+        scheduleTurn()
         return { subscriptions.leave(number) }
     }
 
     func probe(_ check: CheckDefinition) -> (result: CheckResult, duration: Duration) {
-        guard let failure = services.instance(of: check.serviceID).failures.last else { return (CheckResult(.passing, ""), .milliseconds(1)) }
+        guard let failure = services.instance(of: check.serviceID).failures.last else {
+            return (CheckResult(.passing, ""), .milliseconds(1))
+        }
         return failure.hangs ? (CheckResult(.critical, "timeout"), check.timeout) : (CheckResult(.critical, "refused"), .milliseconds(1))
     }
 

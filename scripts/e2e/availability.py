@@ -172,7 +172,7 @@ def test_first_hosts(workspace):
 
 def test_rolling_restart(workspace):
     """No host answers without instances while all restart in turn. A host that left vanishes from the catalog, also after a restart."""
-    hosts = cluster(workspace, 3, template=SERVICE_TEMPLATE)
+    hosts = cluster(workspace, 3, gossip="restart_secs = 1", template=SERVICE_TEMPLATE)
     for host in hosts[1:]:
         host.register()
     for host in hosts:
@@ -187,7 +187,7 @@ def test_rolling_restart(workspace):
     for is_restart in (False, True):
         if is_restart:
             hosts[0].terminate()
-            hosts[0].start().find()
+            hosts[0].start().wait_until_ready()
         for path in ("catalog/service/web", "health/service/web"):
             wait_until(lambda path=path: len(hosts[0].ask(path)[0]) == 1, 5, f"{path} omits the host that left")
         check_equal([hosts[0].dig("three.node.consul"), hosts[0].ask("health/node/three")[0]], [[], []], "the host that left")

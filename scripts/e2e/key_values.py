@@ -218,7 +218,9 @@ def test_latest_write_wins(workspace: Workspace) -> None:
     for key, value in (("same?flags=9", b"z"), ("deleted", b"z"), ("revived", None), ("unseen", b"z")):
         write(first, key, value)
     first.terminate()
-    second.start().find()
+    # Without a peer, it cannot catch up, so its empty catalog would be an error.
+    second.start()
+    wait_until(lambda: call(second, "GET", "same").status == 200, 20, "the keys are served")
     second.client().execute("UPDATE flags SET rollout = 0", "UPDATE plain SET rollout = 0")
     for key, value in (("same", b"0"), ("deleted", None), ("revived", b"1"), ("unseen", None)):
         write(second, key, value)

@@ -1,6 +1,7 @@
 // Calls of the C library that fail as on machines that tests do not have; loaded before it (LD_PRELOAD). The file that
 // PATINA_REFUSALS names says what is refused at present, one letter each:
 //   q  writes to files: the quota is used up
+//   d  writes to files: the disk is full, and other programs take whatever space is freed
 //   l  second names for files: the file system has none
 //   f  writes to files, as long as the room that was kept beside the database was not given up: the disk is full
 //   g  the same, until nearly all of that room was given up
@@ -40,6 +41,7 @@ static int refuses(char what) {
 }
 
 static int is_full(void) {
+    if (refuses('d')) return 1;
     int needs_more = refuses('g');
     if (!needs_more && !refuses('f')) return 0;
     char name[4096];

@@ -225,6 +225,36 @@ def test_nomad_key_template(workspace):
         check_equal(found[0]["Service"]["Weights"], {"Passing": 7, "Warning": 2}, "the weights at another host")
 
 
+def test_single_instance_in_rolling_restart(workspace):
+    """No request through Traefik to a service with one instance fails while all agents restart gracefully, one after the other."""
+    with site(workspace, 3) as cluster:
+        hosts = edge, backend, _ = started(cluster)
+        cluster.backend(backend, Tags=TRAEFIK_TAGS)
+        # One Traefik asks the agent of the instance, and one asks another.
+        for host in (edge, backend):
+            cluster.traefik(host, CATALOGUE)
+        for host in (edge, backend):
+            wait_until(lambda host=host: cluster.get(host, 8000) == backend.name, 60, f"Traefik at {host.name} has the instance", 0.3)
+        probes = [cluster.probe(host, "traefik", "proxy", "8000") for host in (edge, backend)]
+
+        def wait_for_requests(count):
+            for path, before in [(path, path.read_text().count("\n")) for path in probes]:
+                wait_until(lambda path=path, before=before: path.read_text().count("\n") >= before + count, 60, f"{path.stem} goes on")
+
+        wait_for_requests(1)
+        for host in hosts:
+            check_equal(cluster.agents[host].stop(), 0, f"the exit code at {host.name}")
+            # Traefik must have time to act on the absence, as it does when a package is upgraded.
+            wait_for_requests(40)
+            cluster.start(host)
+            # It must also have time to act on the first answers of the new process.
+            wait_for_requests(150)
+        for path in probes:
+            outcomes = collections.Counter(path.read_text().splitlines())
+            check_equal(set(outcomes), {"ok"}, f"{path.stem} had {dict(outcomes)}")
+            print(f"    {path.stem}: {outcomes.total()} requests", flush=True)
+
+
 def test_no_request_fails(workspace):
     """No request through Traefik or nginx fails, and no answer is empty, through restarts, a join and blocked gossip."""
     with site(workspace, 5) as cluster:

@@ -1,11 +1,13 @@
 """Services, weights and keys in clusters that mix an earlier build with this one."""
 
+import contextlib
 import pathlib
 
-from harness import Agent, Workspace, check, check_equal, wait_until
+from harness import Agent, Client, Workspace, check, check_equal, wait_until
 from key_values import raw, write
 from registrars import put, register
 from services import Finder
+from standings import Backend, always
 
 # Releases up to 0.2.0 accepted and stored these fields, which are refused now.
 FORMERLY_ACCEPTED: dict[str, object] = {
@@ -30,9 +32,13 @@ def restart(agent: Finder, build: pathlib.Path) -> None:
     agent.start().find()
 
 
-def weights(agent: Finder, service: str) -> dict[str, int]:
-    """The weights of the healthy instances, by host."""
-    return {entry["Node"]["Node"]: entry["Service"]["Weights"]["Passing"] for entry in agent.ask(f"health/service/{service}?passing")[0]}
+def weights(agent: Finder, service: str) -> dict[str, int] | None:
+    """The weights of the healthy instances, by host. None if the agent cannot know them, as while it catches up."""
+    answer = Client(agent.consul_port).request("GET", f"/v1/health/service/{service}?passing")
+    if (answer.status, answer.text) == (500, "No cluster leader"):
+        return None
+    check_equal(answer.status, 200, f"the instances of {service} at {agent.name}: {answer.text[:300]}")
+    return {entry["Node"]["Node"]: entry["Service"]["Weights"]["Passing"] for entry in answer.json}
 
 
 def wait_for(agent: Finder, service: str, expected: dict[str, int]) -> None:
@@ -57,11 +63,12 @@ def services_in_rolling_upgrade(workspace: Workspace, old: pathlib.Path, new: pa
 
     def wait_for_all(upgraded: list[Finder]) -> None:
         for agent in agents:
-            wait_until(lambda agent=agent: set(weights(agent, "web")) == set(registered), 60, f"{agent.name} has all instances of web")
+            wait_until(lambda agent=agent: set(weights(agent, "web") or {}) == set(registered), 60, f"{agent.name} has all of web")
             wait_for(agent, "db", {"rds": 1})
             wait_for(agent, "mesh", {"a": 1} if has_mesh else {})
+        stored = {(each.name, registered[each.name]) for each in upgraded}
         for agent in upgraded:
-            wait_until(lambda agent=agent: all(weights(agent, "web").get(each.name) == registered[each.name] for each in upgraded), 60,
+            wait_until(lambda agent=agent: stored <= (weights(agent, "web") or {}).items(), 60,
                        f"{agent.name} has the weights that the upgraded hosts had stored")
 
     wait_for_all([])
@@ -87,6 +94,64 @@ def services_in_rolling_upgrade(workspace: Workspace, old: pathlib.Path, new: pa
         check("no longer valid" not in agent.log_text(), agent.log_end())
     restart(agents[2], old)
     wait_for_all(agents[:2])
+
+
+def health_in_mixed_clusters(workspace: Workspace, old: pathlib.Path, new: pathlib.Path) -> None:
+    """hosts of both builds serve each other's instances by their probes and TTL checks, through joins, an upgrade and a downgrade"""
+    agents: list[Finder] = []
+    backends: dict[Finder, Backend] = {}
+    services = ("probed", "reported")
+
+    def wait_for_all(but: Finder | None = None) -> None:
+        for agent in agents:
+            for service in services:
+                wait_for(agent, service, {each.name: 1 for each in agents if each is not but})
+
+    def fail_and_recover(agent: Finder) -> None:
+        for is_up in (False, True):
+            backends[agent].status = 200 if is_up else 500
+            check_equal(put(agent, f"agent/check/{'pass' if is_up else 'fail'}/service:reported")[0], 200, "a check result")
+            wait_for_all(but=None if is_up else agent)
+
+    def change_build(agent: Finder, build: pathlib.Path) -> None:
+        others = [each for each in agents if each is not agent]
+
+        def keeps_services() -> None:
+            for reader in others:
+                for service in services:
+                    found = weights(reader, service) or {}
+                    check(all(each.name in found for each in others), f"{reader.name} has {service} as {found} in a restart")
+                # Only the new build serves the last instance of a host that is restarting.
+                check(reader.patina == old or weights(reader, f"only-{agent.name}"), f"{reader.name} lost the service of {agent.name}")
+
+        with always(keeps_services):
+            restart(agent, build)
+            wait_for_all()
+        for each in agents:
+            fail_and_recover(each)
+
+    with contextlib.ExitStack() as stack:
+        # Each build joins through a host of the other one.
+        for name, build in (("a", old), ("b", new), ("c", old)):
+            agent = finder(workspace, name, build, agents[-1:])
+            agents.append(agent)
+            backends[agent] = stack.enter_context(Backend())
+            probe = {"HTTP": backends[agent].url, "Interval": "1s"}
+            register(agent, {"Name": "probed", "Check": probe})
+            register(agent, {"Name": "reported", "Check": {"TTL": "1h", "Status": "passing"}})
+            register(agent, {"Name": f"only-{name}", "Check": {"TTL": "1h", "Status": "passing"}})
+            wait_for_all()
+        for agent in agents:
+            for reader in agents:
+                wait_for(reader, f"only-{agent.name}", {agent.name: 1})
+        first, second, third = agents
+        change_build(second, old)
+        for agent in agents:
+            change_build(agent, new)
+        change_build(first, old)
+        third.kill()
+        agents.remove(third)
+        wait_for_all()
 
 
 def services_by_snapshot(workspace: Workspace, old: pathlib.Path, new: pathlib.Path) -> None:

@@ -380,7 +380,7 @@ def main():
     parser.add_argument("--patina", default=".build/release/patina", help="the executable of this build")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the clusters")
     stories = [rolling_upgrade, move_to_shared_schema, mixed_clusters, old_joins_new, discovery.services_in_rolling_upgrade,
-               discovery.services_by_snapshot, not_slower]
+               discovery.health_in_mixed_clusters, discovery.services_by_snapshot, not_slower]
     parser.add_argument("--only", choices=[story.__name__ for story in stories], help="run this one alone")
     arguments = parser.parse_args()
     named = pathlib.Path(arguments.previous)

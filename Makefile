@@ -168,6 +168,10 @@ test-consul-programs: deps release ## Run real Traefik, Nomad, HAProxy, nginx an
 	@scripts/install-consul-programs.sh
 	python3 scripts/e2e/run.py --patina $(RELEASE) $(if $(ONLY),consul_programs.$(ONLY),consul_programs.)
 
+test-discovery: deps release ## Five agents under random deployments and faults serve no dead instance and lose no live one; needs root and micromamba (OPTIONS="--seconds 600 --seed 1")
+	@scripts/install-consul-programs.sh
+	python3 scripts/soak/discovery_faults.py --patina $(RELEASE) $(OPTIONS)
+
 test-scale: release ## Run scenarios/scale and sweep the size of a cluster; writes results/scale.md (over an hour; the largest takes 18 GiB; OPTIONS="--help")
 	python3 scripts/scale/run.py --patina $(RELEASE) $(OPTIONS)
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the programs of `make test-consul-programs` that Debian lacks, from conda-forge, into .venv/programs.
+# Installs the programs of `make test-consul-programs` and `make test-discovery` that Debian lacks, from conda-forge, into .venv/programs.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 

@@ -26,7 +26,7 @@ providers:
 
 
 class Site:
-    """Hosts with agents whose bootstrap lists name the first two hosts."""
+    """Hosts with agents whose bootstrap lists name the first hosts."""
 
     def __init__(self, workspace, network):
         self.network, self.hosts, self.agents = network, network.hosts, {}
@@ -40,7 +40,9 @@ class Site:
             except OSError:
                 shutil.copy(path, network.shared / name)
 
-    def configure(self, host, extra=""):
+    def configure(self, host, extra="", listen="127.0.0.1", known=2):
+        """`listen` is the address of the Consul API and DNS, and `known` the number of hosts in the bootstrap list."""
+        bootstrap = [f"10.0.0.{number + 1}:{GOSSIP_PORT}" for number in range(known)]
         host.write("/etc/patina/config.toml", f"""
 [db]
 path = "/var/lib/patina/state.db"
@@ -49,12 +51,12 @@ uds_path = "/run/patina.sock"
 [api]
 bind_addr = "127.0.0.1:8080"
 [api.consul]
-addr = "127.0.0.1:8500"
+addr = "{listen}:8500"
 [api.dns]
-addr = "127.0.0.1:8600"
+addr = "{listen}:8600"
 [gossip]
 bind_addr = "{host.address}:{GOSSIP_PORT}"
-bootstrap = ["10.0.0.1:{GOSSIP_PORT}", "10.0.0.2:{GOSSIP_PORT}"]
+bootstrap = {json.dumps(bootstrap)}
 plaintext = true
 {extra}""")
         host.shell("mkdir -p /var/lib/patina")
@@ -105,17 +107,20 @@ plaintext = true
         return path
 
     @contextlib.contextmanager
-    def gossip_blocked(self, blocked):
-        """Drops the gossip from and to one host, and nothing else."""
-        rules = {host: f"ipproto udp dport {GOSSIP_PORT}" + ("" if host is blocked else f" to {blocked.address}") for host in self.hosts}
-        for host, rule in rules.items():
+    def gossip_blocked(self, *blocked):
+        """Drops the gossip between some hosts and all others, and nothing else."""
+        def rules(verb, host):
+            across = [other for other in self.hosts if (other in blocked) != (host in blocked)]
+            return "\n".join(f"ip rule {verb} ipproto udp dport {GOSSIP_PORT} to {other.address} table 100" for other in across)
+
+        for host in self.hosts:
             host.shell(f"""
                 ip neighbour replace {NOWHERE} lladdr 02:00:00:00:00:fa dev eth0
                 ip route replace default via {NOWHERE} table 100
-                ip rule add {rule} table 100""")
+                {rules("add", host)}""")
         yield
-        for host, rule in rules.items():
-            host.shell(f"ip rule del {rule} table 100")
+        for host in self.hosts:
+            host.shell(rules("del", host))
 
 
 @contextlib.contextmanager

@@ -42,6 +42,10 @@ FURTHER_LISTENERS = (("api", "consul"), ("api", "dns"), ("api", "pg"), ("telemet
 CRASH_SIGNALS = {signal.SIGILL, signal.SIGSEGV, signal.SIGABRT, signal.SIGTRAP, signal.SIGBUS}
 
 
+def build_refusing_library(path: pathlib.Path) -> None:
+    run(["clang", "-shared", "-fPIC", "-O1", "-o", path, pathlib.Path(__file__).parents[1] / "refusing.c"])
+
+
 class Authority:
     """A certificate authority made with the command line under test."""
 
@@ -107,7 +111,7 @@ class Agent:
     def refusing(self) -> pathlib.Path:
         """Returns a file whose letters select the system calls that fail for this agent; see refusing.c."""
         library, letters = self.directory / "refusing.so", self.directory / "refused"
-        run(["clang", "-shared", "-fPIC", "-O1", "-o", library, pathlib.Path(__file__).parents[1] / "refusing.c"])
+        build_refusing_library(library)
         self.environment = {"LD_PRELOAD": str(library), "PATINA_REFUSALS": str(letters)}
         return letters
 

@@ -167,12 +167,12 @@ private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
         case following
-        /// A missing table now exists. It may be a view, which needs another subscription, so the next rendering subscribes again.
+        /// The subscription has become possible. A new table may be a view, which needs another one, so the next rendering subscribes again.
         case outdated
         case ended(TemplateError)
     }
 
-    /// How often a subscription to a table that does not exist is tried again.
+    /// How often a subscription is tried again if its table does not exist or the agent cannot store its log.
     private static let tablePollInterval = Duration.milliseconds(500)
 
     private let state = Monitor(State.starting)
@@ -228,7 +228,7 @@ private final class QueryWatch: Sendable {
         }
     }
 
-    /// Returns true if the subscription failed because a table does not exist.
+    /// Returns true if the subscription should be tried again.
     private func follow(wasMissing: Bool) async -> Bool {
         var isReady = false
         do {
@@ -248,7 +248,12 @@ private final class QueryWatch: Sendable {
             }
         } catch {
             if error.code == .noSuchTable, !isReady { return true }
-            state.withLockSignalling { $0 = .ended(TemplateError(error.underlying)) }
+            if error.code == .diskFull || error.code == .storageFailed, !isReady {
+                // Queries still work, so the template polls meanwhile.
+                wakeup.ring()
+                return true
+            }
+            state.withLockSignalling { $0 = .ended(TemplateError(error.underlying, code: error.code)) }
             // A subscription that never began is reported by `begin`, and retried with a backoff.
             if error.underlying != .cancelled, isReady || wasMissing { wakeup.ring() }
         }

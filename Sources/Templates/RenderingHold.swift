@@ -60,6 +60,8 @@ final class GuardedRenderer: TemplateDatabase {
     private var failedWhileOutOfDate = false
     /// The last rendering ended without any doubt, so the next need not ask before it starts.
     private var wasCertain = false
+    /// The agent did not know the rows of a query of the last rendering. No subscription tells when that ends.
+    private(set) var lackedRows = false
 
     init(_ client: AgentClient, _ database: any TemplateDatabase) {
         self.client = client
@@ -68,13 +70,16 @@ final class GuardedRenderer: TemplateDatabase {
 
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
         affecting.formUnion(RenderingHold.all(affecting: statement))
-        return try database.rows(of: statement, within: budget)
+        do throws(TemplateError) { return try database.rows(of: statement, within: budget) } catch {
+            lackedRows = lackedRows || error.lacksRows
+            throw error
+        }
     }
 
     /// Call `TemplateRenderer.load` first.
     func render(_ renderer: TemplateRenderer, print: @escaping (String) -> Void) throws(TemplateError) -> Outcome {
         let before = wasCertain ? [] : RenderingHold.all(asking: client)
-        (wasCertain, affecting, failedWhileOutOfDate) = (false, [], false)
+        (wasCertain, affecting, failedWhileOutOfDate, lackedRows) = (false, [], false, false)
         if before.contains(.notSynced) { return .held(.notSynced) }
         func applies(_ hold: RenderingHold) -> Bool {
             hold == .notSynced || (affecting.contains(hold) && TemplateOutput(renderer.rule).present != nil)

@@ -32,9 +32,7 @@ final class PlainDatabase: TemplateDatabase {
             }
             if budget.allows(wait: .zero) { return result }
         } catch {
-            var fault = TemplateError(error)
-            fault.isMissingTable = code == .noSuchTable
-            if budget.allows(wait: .zero) { throw fault }
+            if budget.allows(wait: .zero) { throw TemplateError(error, code: code) }
         }
         throw .overBudget
     }
@@ -44,7 +42,7 @@ extension TemplateError {
     /// The run replaces it with an error that names the limit.
     static let overBudget = TemplateError("the rendering has reached a limit")
 
-    init(_ error: AgentClientError) {
+    init(_ error: AgentClientError, code: ErrorCode?) {
         switch error {
         case .refused(_, 401, _):
             self.init("the agent requires a valid token: see --token-file, or token_name under [[template]]")
@@ -52,6 +50,7 @@ extension TemplateError {
         case .lost(_, let reason): self.init(reason)
         default: self.init(error.description, isTemporary: error.isTemporary)
         }
+        (isMissingTable, lacksRows) = (code == .noSuchTable, code == .overloaded || code == .unavailable)
     }
 }
 

@@ -53,6 +53,8 @@ public struct TemplateError: Error, Hashable, Sendable, CustomStringConvertible 
     public var limit: String?
     /// True if a query named a table that does not exist.
     var isMissingTable = false
+    /// True if the agent does not know a query's rows at present.
+    var lacksRows = false
 
     init(_ description: String, isTemporary: Bool = false) {
         self.description = description

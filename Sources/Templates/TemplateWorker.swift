@@ -22,6 +22,8 @@ public final class TemplateWorker: Sendable {
     static let quietHold = Duration.seconds(5)
     /// Between attempts, doubled each time.
     static let pauses = Duration.milliseconds(250)...Duration.seconds(30)
+    /// The longest pause while the agent does not know the rows of a query.
+    static let unknownRowsPause = Duration.seconds(1)
 
     private let rule: TemplateRule
     private let client: AgentClient
@@ -100,7 +102,7 @@ public final class TemplateWorker: Sendable {
                 reportOnce(.failed(error.description))
                 gate.end()
                 retry = .now + pause
-                pause = min(pause * 2, Self.pauses.upperBound)
+                pause = min(pause * 2, guarded.lackedRows ? Self.unknownRowsPause : Self.pauses.upperBound)
             }
             if output.isEdited { reportOnce(editNotice) }
             reported = pending

@@ -156,13 +156,26 @@ import Testing
         "merge failures: the copy is current 2 seconds after the last one if all is well, and after 30 unless nothing has improved",
         arguments: [(false, false, 2), (false, true, 30), (true, false, 30), (true, true, nil)] as [(Bool, Bool, Int?)])
     func mergeFailures(isFailing: Bool, lacksVersions: Bool, seconds: Int?) {
-        var merges = MergeFailures()
+        var (merges, lack) = (MergeFailures(), MissingVersionSummary())
+        lack.versions = lacksVersions ? 1 : 0
         #expect(!merges.isBehind)
         for second in [-20, 0] { merges.failed(now: .zero + .seconds(second)) }
         let end = (0..<100).first { second in
-            merges.advance(to: .zero + .seconds(second), isFailing: isFailing, lacksVersions: lacksVersions)
+            merges.advance(to: .zero + .seconds(second), isFailing: isFailing, lack: lack)
             return !merges.isBehind
         }
         #expect(end == seconds)
+    }
+
+    @Test("merge failures: the copy is out of date while the store has finished nothing for 5 seconds, however long its queue is")
+    func stalledMerges() {
+        var (merges, lack) = (MergeFailures(), MissingVersionSummary())
+        lack.queued = 100
+        let behind = (0..<20).filter { second in
+            lack.stored = UInt64(second < 15 ? min(second, 7) : second)
+            merges.advance(to: .zero + .seconds(second), isFailing: false, lack: lack)
+            return merges.isBehind
+        }
+        #expect(behind == [12, 13, 14])
     }
 }

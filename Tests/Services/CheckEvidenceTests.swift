@@ -100,7 +100,7 @@ import Testing
             await host.registry.open()
             let version = try host.version()
             await host.registry.found(Self.passing, of: "up")
-            #expect(try host.version() == version && evidence(host) == .current(version: 0))
+            #expect(try host.version() == version && evidence(host)?.isCurrent == true)
         }
     }
 

@@ -317,9 +317,6 @@ def test_reboot(workspace: Workspace) -> None:
         for name, definition in (alive | dead).items():
             register(host, {"Name": name, "Check": definition})
 
-        # Without this file, as after an upgrade, a TTL starts again.
-        wait_until(host.database.with_name(f"{host.database.name}-services-times").exists, PATIENCE, "the times of the checks are saved")
-
         def all_pass() -> bool:
             check_equal(put(host, "agent/check/pass/service:expired")[0], 200, "a heartbeat")
             return all(from_api(observer, name) == ["host"] for name in alive | dead)

@@ -17,6 +17,8 @@ extension ServiceRegistry {
         }
         // Registering again shows that the check is still wanted, so its timers restart.
         new.note(new.result.status, at: new.heardAt)
+        // Without the file, the next process would take a TTL as renewed.
+        if checks.isEmpty, timekeeper != nil, !isEnding { backend.start { await self.saveTimes(hasStopped: false) } }
         checks[check.id] = new
         checkIDs[check.serviceID, default: []].insert(check.id)
         given.put(check)

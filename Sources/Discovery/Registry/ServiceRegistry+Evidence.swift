@@ -16,10 +16,7 @@ struct CheckBacklog {
 
     var evidence: CheckEvidence {
         if hasUnstoredCopies || unstored.values.contains(true) { return .unpublished }
-        guard unverified.isEmpty else { return .verifying }
-        // Later versions need no report, because they change nothing about the trust in this host.
-        if let evidence = reported?.evidence, evidence.isCurrent { return evidence }
-        return .current(version: version)
+        return unverified.isEmpty ? .current(version: version) : .verifying
     }
 }
 
@@ -72,6 +69,12 @@ extension ServiceRegistry {
         backend.start { await self.retryUnstored() }
     }
 
+    /// The registry has written this version, which a member that has missed this host must apply before it trusts it again.
+    func noteWritten(_ version: UInt64) {
+        backlog.version = max(backlog.version, version)
+        if backlog.reported != nil { reportEvidenceSoon() }
+    }
+
     /// Call after each attempt to write the rows that are synced from a Consul agent.
     package func noteCopies(areStored: Bool) async {
         await restore()
@@ -114,7 +117,7 @@ extension ServiceRegistry {
     }
 
     /// The file is left to age while the tables lack results, and a failed write has the same effect.
-    private func saveTimes(hasStopped: Bool) async {
+    func saveTimes(hasStopped: Bool) async {
         guard !checks.isEmpty, backlog.evidence.isCurrent else { return }
         let (now, wall) = (backend.now, backend.wall)
         var times = CheckTimes(runningAt: wall, hasStopped: hasStopped)

@@ -388,7 +388,7 @@ public actor ServiceRegistry {
                 _ = try await ServiceTables.provide(backend)
                 version = try await backend.transact(statements)
             }
-            backlog.version = max(backlog.version, version ?? 0)
+            if let version { noteWritten(version) }
         } catch {
             throw RegistryError("\(error)", .failed)
         }

@@ -12,9 +12,9 @@ struct StandingTracker {
     enum Evidence {
         /// They are current, or its release does not tell.
         case sound
-        /// Its present process has not reported on them.
+        /// It has not reported on them since it started or returned, or the version that it named has not arrived.
         case missing
-        /// It is running them again, or its latest results have not arrived.
+        /// It is running them again.
         case pending
         case unpublished
     }

@@ -4,7 +4,7 @@ import PatinaStore
 /// Runs `ReadinessTracker`, `IsolationDetector` and `MemberRoster`: it carries out their decisions, and publishes the result as an
 /// `Availability`.
 package final class AvailabilityController: Controller {
-    /// The timer's interval while a write is awaited, while a decision is pending, and while only departed members can expire.
+    /// The timer's interval while a write is awaited, while a decision is pending, and otherwise.
     private static let ticks = (write: Duration.milliseconds(5), busy: Duration.milliseconds(250), idle: Duration.seconds(3))
 
     package private(set) var readiness: ReadinessTracker
@@ -156,7 +156,7 @@ package final class AvailabilityController: Controller {
             write(due, in: context)
         }
         isolation.advance(to: now, silence: now - (context.heardAt ?? startedAt))
-        merges.advance(to: now, isFailing: context.node.isMergeFailing, lacksVersions: context.node.lack.versions > 0)
+        if standings != nil, !isTimerSet { merges.advance(to: now, isFailing: context.node.isMergeFailing, lack: context.node.lack) }
         var mustPrepare = false
         announceReadiness(in: context)
         if readiness.needsClock {
@@ -180,9 +180,10 @@ package final class AvailabilityController: Controller {
         if !table.isIdle, !table.hasFailed, !readiness.isPrepared, readiness.isCurrent { return Self.ticks.write }
         // The message that restores contact need not change any member, so nothing else would notice it.
         let isOutOfContact = current.lastContact != nil
-        if merges.isBehind { return Self.ticks.busy }
+        if merges.needsClock { return Self.ticks.busy }
         if readiness.needsClock || isolation.needsClock || roster.needsClock || !table.isIdle || isOutOfContact { return Self.ticks.busy }
-        return roster.hasRemembered ? Self.ticks.idle : nil
+        // A store that does not answer causes no input.
+        return roster.hasRemembered || standings != nil ? Self.ticks.idle : nil
     }
 
     private func announceReadiness(in context: any ControllerContext) {

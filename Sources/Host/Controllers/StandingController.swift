@@ -9,6 +9,11 @@ final class StandingController: Controller {
     private var tracker: StandingTracker
     private var facts = StandingTracker.Facts()
     private var isTimerSet = false
+    /// The last version of earlier processes, which may have stored results that some members have not received.
+    private var inheritedVersion: UInt64 = 0
+    /// A report takes time in proportion to the members, so a mere later version causes at most one in each tick.
+    private var nextReport = Instant.zero
+    private var isReportDue = false
 
     init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], settings: AvailabilitySettings) {
         tracker = StandingTracker(own: own, rows: rows, settings: settings)
@@ -16,21 +21,31 @@ final class StandingController: Controller {
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .started: advance(isThorough: true, in: context)
+        case .started:
+            inheritedVersion = context.node.ledger[context.node.configuration.actor]?.head ?? 0
+            advance(isThorough: true, in: context)
         case .evidenceChanged: advance(isThorough: true, in: context)
         case .timer:
             isTimerSet = false
             advance(isThorough: false, in: context)
             // With each report, the node asks for the missing ones.
-            if tracker.awaitsEvidence(at: context.now) { context.emit(.report) }
+            if isReportDue || tracker.awaitsEvidence(at: context.now) { report(in: context) }
         case .ownChecks(let checks):
             tracker.take(checks, now: context.now)
-            publish(in: context)
-            guard checks.evidence != evidence else { return }
+            let old = evidence
             evidence = checks.evidence
-            context.emit(.report)
+            if case .current(let version) = checks.evidence { evidence = .current(version: max(version, inheritedVersion)) }
+            isReportDue = isReportDue || evidence != old
+            let isUrgent = evidence != old && !(old?.isCurrent == true && checks.evidence.isCurrent)
+            if isUrgent || isReportDue && context.now >= nextReport { report(in: context) }
+            publish(in: context)
         default: break
         }
+    }
+
+    private func report(in context: any ControllerContext) {
+        (isReportDue, nextReport) = (false, context.now + Self.tick)
+        context.emit(.report)
     }
 
     /// Takes the changes of `__patina_members` together with the doubts about them, so that no reader sees one without the other.
@@ -44,7 +59,10 @@ final class StandingController: Controller {
             context.records(of: .removal).contains { HostRemoval($0)?.covers(record) == true }
         }
         publish(in: context)
-        if !wasAwaiting, tracker.awaitsEvidence(at: context.now) { context.emit(.report) }
+        // With a report, the node also voids the evidence of the members that are down.
+        if !wasAwaiting && tracker.awaitsEvidence(at: context.now) || changes.rows.contains(where: { $0.state == .down }) {
+            report(in: context)
+        }
     }
 
     func take(_ facts: StandingTracker.Facts, in context: any ControllerContext) {
@@ -61,7 +79,7 @@ final class StandingController: Controller {
     private func publish(in context: any ControllerContext) {
         let changes = tracker.takeChanges()
         if !changes.isEmpty { context.emit(.publishHosts(changes)) }
-        guard tracker.needsClock, !isTimerSet else { return }
+        guard tracker.needsClock || isReportDue, !isTimerSet else { return }
         isTimerSet = true
         context.wake(self, at: context.now + Self.tick)
     }
@@ -72,7 +90,7 @@ final class StandingController: Controller {
         guard attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
         switch node.health(of: actor)?.health.checks {
         case nil: return .missing
-        case .current(let version): return version == 0 || node.ledger.isComplete(actor, version) ? .sound : .pending
+        case .current(let version): return version == 0 || node.ledger.isComplete(actor, version) ? .sound : .missing
         case .verifying: return .pending
         case .unpublished: return .unpublished
         }

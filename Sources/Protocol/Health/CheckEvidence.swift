@@ -37,7 +37,7 @@ extension HealthGossip {
             let member = context.members[place]
             guard member.record.actor != actor, context.traits[Int(member.attributes)].features.contains(.checkEvidence) else { continue }
             let entry = entries[member.record.actor].flatMap { $0.stamp.generation >= member.record.generation ? $0 : nil }
-            if entry?.report.health.checks?.isCurrent != true { awaited.append(member.record) }
+            if entry?.checks?.isCurrent != true { awaited.append(member.record) }
         }
         guard !awaited.isEmpty, random.below(context.members.count) < Self.askerLimit else { return }
         random.shuffle(&awaited)

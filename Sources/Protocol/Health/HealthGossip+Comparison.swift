@@ -102,6 +102,7 @@ extension HealthGossip {
     }
 
     mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        if members.contains(actor) { refreshOwnReport(now: now, context: context) }
         var items: [HealthUpdate] = []
         var remaining = min(Self.answerBytes, limits.messageBytes) - HealthMessage.headBytes
         for member in members {

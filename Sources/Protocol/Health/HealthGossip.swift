@@ -37,6 +37,11 @@ struct HealthGossip: Sendable {
         var standing: Standing
         /// Set while the report is waiting to be forwarded: the member that it came from, which need not get it back.
         var informant: ActorID?
+        /// The evidence that holds now. This node's own may have a later version than its report. That of a member which has been absent is
+        /// nil until the member confirms it.
+        var checks: CheckEvidence?
+
+        var isUnconfirmed: Bool { checks == nil && report.health.checks != nil }
     }
 
     /// The number of children per member in the tree.
@@ -136,16 +141,32 @@ struct HealthGossip: Sendable {
         if let published, published.stamp.generation >= generation {
             let change = floor > published.stamp ? .serious : report.health.change(since: published.report.health)
             let (old, new) = (published.report.health.checks, report.health.checks)
+            if old?.code == new?.code { entries[actor]?.checks = new }
             // Services wait for the first evidence. This skips the pause at most twice in a process.
             let isAwaited = old != new && (old == nil || old == .verifying)
             let pause = isAwaited ? .zero : Self.pause(before: change, members: context.members.count)
             guard change != .none, now - published.publishedAt >= pause else { return }
         }
-        var stamp = max(floor, published?.stamp ?? .zero)
+        replaceOwnReport(with: report, now: now, generation: generation)
+    }
+
+    /// A later version of the checks is published only on demand, because it matters only to members that have missed this node.
+    mutating func refreshOwnReport(now: Instant, context: HealthContext) {
+        let generation = context.own.record.generation
+        guard let own = entries[actor], own.stamp.generation >= generation, own.checks != own.report.health.checks else { return }
+        var health = own.report.health
+        health.checks = own.checks
+        replaceOwnReport(with: EncodedHealthReport(health, of: context.own), now: now, generation: generation)
+    }
+
+    private mutating func replaceOwnReport(with report: EncodedHealthReport, now: Instant, generation: UInt64) {
+        var stamp = max(floor, entries[actor]?.stamp ?? .zero)
         // A random first serial keeps a generation that is used twice, as after a restore, from publishing two reports with the same stamp.
         if stamp.generation < generation { stamp = HealthStamp(generation: generation, serial: random.below(UInt64(8_192))) }
         stamp.serial = min(stamp.serial + 1, MemberClaim.counterLimit)
-        keep(Entry(stamp: stamp, report: report, publishedAt: now, standing: .present, informant: actor), of: actor)
+        keep(
+            Entry(stamp: stamp, report: report, publishedAt: now, standing: .present, informant: actor, checks: report.health.checks),
+            of: actor)
     }
 
     /// Records that a peer has this stamp for this node.
@@ -163,6 +184,7 @@ struct HealthGossip: Sendable {
             return false
         }
         let known = entries[item.actor]?.stamp
+        if informant == item.actor, known == item.stamp { confirmChecks(of: item.actor) }
         let published: Standing = item.state.isPresent ? .present : .gone(item.state, since: now - item.goneFor)
         guard known.map({ $0 < item.stamp }) ?? true,
             let standing = standing(of: item.actor, item.stamp, item.report, previously: published, now: now, context: context)
@@ -172,17 +194,25 @@ struct HealthGossip: Sendable {
             effects.measure(.dropped(.members))
             return false
         }
-        keep(
-            Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant),
-            of: item.actor)
+        var entry = Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant)
+        // Another member may pass on a report from the time of the absence.
+        let wasMissed = entries[item.actor].map { $0.stamp.generation == item.stamp.generation && $0.isUnconfirmed } ?? false
+        if !wasMissed || informant == item.actor { entry.checks = item.report.health.checks }
+        keep(entry, of: item.actor)
         return true
+    }
+
+    private mutating func confirmChecks(of member: ActorID) {
+        guard let entry = entries[member], entry.isUnconfirmed else { return }
+        entries[member]?.checks = entry.report.health.checks
+        evidenceRevision += 1
     }
 
     private mutating func keep(_ entry: Entry, of member: ActorID) {
         if entry.informant != nil, entries[member]?.informant == nil { updates.append(member) }
-        if member != actor, let checks = entry.report.health.checks {
+        if member != actor, let checks = entry.checks {
             let old = entries[member]
-            if old?.report.health.checks != checks || old?.stamp.generation != entry.stamp.generation { evidenceRevision += 1 }
+            if old?.checks?.code != checks.code || old?.stamp.generation != entry.stamp.generation { evidenceRevision += 1 }
         }
         entries[member] = entry
     }
@@ -218,6 +248,7 @@ struct HealthGossip: Sendable {
                 continue
             }
             if standing != previous { entries[member]?.standing = standing }
+            if case .gone = standing, entries.values[index].checks != nil { entries[member]?.checks = nil }
         }
     }
 

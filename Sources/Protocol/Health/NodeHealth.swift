@@ -63,7 +63,7 @@ extension NodeHealth {
             || differs(lags.0, lags.1, percent: 100, least: 1_000_000) || differs(freeBytes, published.freeBytes, percent: 25)
             || schema.map({ published.schema?.isAlike($0) != true }) == true
             // Peers that trust the checks do not ask, so a lost warning is repeated.
-            || checks != published.checks || checks == .unpublished
+            || checks?.code != published.checks?.code || checks == .unpublished
         {
             return .serious
         }

@@ -55,9 +55,11 @@ extension Node {
         case .gone(let state, let since): if member?.state.isPresent != true { departure = .init(state: state, since: since) }
         }
         let report = entry.report
+        var health = report.health
+        if actor != configuration.actor { health.checks = entry.checks }
         return MemberHealth(
             record: MemberRecord(actor: actor, address: report.address, generation: entry.stamp.generation),
-            host: report.host.isEmpty ? nil : report.host, region: report.region.isEmpty ? nil : report.region, health: report.health,
+            host: report.host.isEmpty ? nil : report.host, region: report.region.isEmpty ? nil : report.region, health: health,
             publishedAt: entry.publishedAt, departure: departure, lags: healthGossip?.survey.answers[actor]?.lags ?? [],
             identity: report.attributes)
     }

@@ -84,6 +84,29 @@ private final class ReportingCluster {
         #expect(net.agrees(withinBeats: 40))
     }
 
+    @Test("check evidence: a later version is not gossiped, but a member that was down is known only with it", arguments: 1...3)
+    func evidenceAfterPartition(seed: UInt64) {
+        let net = ReportingCluster(4, seed: seed) {
+            $0.attributes = MemberAttributes(host: "a", features: [.healthReports, .checkEvidence])
+        }
+        for number in 0..<4 { net.reports[number].checks = .current(version: 1) }
+        #expect(net.agrees(withinBeats: 10))
+        net.beat(5)
+        net.reports[3].checks = .current(version: 2)
+        net.beat(2)
+        #expect(net.known(at: 0, of: 3)?.health.checks == .current(version: 1))
+        net.cluster.partition([3])
+        net.beat(10)
+        net.reports[3].checks = .current(version: 3)
+        net.beat()
+        net.cluster.heal()
+        for _ in 0..<20 {
+            #expect([nil, .current(version: 3)].contains(net.known(at: 0, of: 3)?.health.checks))
+            net.beat()
+        }
+        #expect(net.agrees)
+    }
+
     @Test("health reports: updates that the tree loses are found by comparison")
     func lostNews() {
         let net = ReportingCluster(6)

@@ -44,7 +44,7 @@ final class StandingController: Controller {
     }
 
     private func report(in context: any ControllerContext) {
-        (isReportDue, nextReport) = (false, context.now + Self.tick)
+        if isReportDue { (isReportDue, nextReport) = (false, context.now + Self.tick) }
         context.emit(.report)
     }
 

@@ -124,8 +124,9 @@ extension HealthGossip {
         for item in items {
             // A report that the tree did not deliver here has not reached the neighbours beyond this node either, so forward it.
             let informant = isBulk && entries[item.actor] == nil ? nil : peer
-            guard learn(item, from: informant, now: now, context: context, into: &effects) else { continue }
-            if isBulk || item.age > Self.travelTime { comparison.hurried = Self.hurriedComparisons }
+            let isNew = learn(item, from: informant, now: now, context: context, into: &effects)
+            if item.actor == peer { confirmChecks(of: peer, item.stamp) }
+            if isNew, isBulk || item.age > Self.travelTime { comparison.hurried = Self.hurriedComparisons }
         }
     }
 

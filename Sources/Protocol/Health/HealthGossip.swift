@@ -184,7 +184,6 @@ struct HealthGossip: Sendable {
             return false
         }
         let known = entries[item.actor]?.stamp
-        if informant == item.actor, known == item.stamp { confirmChecks(of: item.actor) }
         let published: Standing = item.state.isPresent ? .present : .gone(item.state, since: now - item.goneFor)
         guard known.map({ $0 < item.stamp }) ?? true,
             let standing = standing(of: item.actor, item.stamp, item.report, previously: published, now: now, context: context)
@@ -195,15 +194,16 @@ struct HealthGossip: Sendable {
             return false
         }
         var entry = Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant)
-        // Another member may pass on a report from the time of the absence.
+        // The report may be from the time of the absence: other members pass such reports on, and a connection delivers them late.
         let wasMissed = entries[item.actor].map { $0.stamp.generation == item.stamp.generation && $0.isUnconfirmed } ?? false
-        if !wasMissed || informant == item.actor { entry.checks = item.report.health.checks }
+        if !wasMissed { entry.checks = item.report.health.checks }
         keep(entry, of: item.actor)
         return true
     }
 
-    private mutating func confirmChecks(of member: ActorID) {
-        guard let entry = entries[member], entry.isUnconfirmed else { return }
+    /// The member itself has sent the report with this stamp in answer to a request.
+    mutating func confirmChecks(of member: ActorID, _ stamp: HealthStamp) {
+        guard let entry = entries[member], entry.stamp == stamp, entry.isUnconfirmed else { return }
         entries[member]?.checks = entry.report.health.checks
         evidenceRevision += 1
     }

@@ -204,7 +204,7 @@ struct ServiceList: ParsableCommand {
             LEFT JOIN (SELECT host, min(state) AS state, address FROM __patina_members GROUP BY host) AS m ON m.host = s.node
         WHERE ?1 = '[]' OR lower(s.name) IN (SELECT lower(value) FROM json_each(?1)) ORDER BY s.name, s.node, s.id
         """
-    private static let servedQuery = "SELECT node, id, status FROM __patina_services WHERE healthy"
+    private static let servedQuery = "SELECT node, id, status, name FROM __patina_services WHERE healthy"
 
     func run() throws {
         let agent = try global.syncedClient(authentication)
@@ -246,9 +246,10 @@ struct ServiceList: ParsableCommand {
             // One service whose hosts are in doubt fails that query, but must not hide the others. If the fault is with the agent itself,
             // a query for no service fails too.
             _ = try served("")
-            for name in Set(instances.map { $0[2] }) {
-                do { found += try served(name) } catch AgentClientError.refused(_, 503, _) { unknown.insert(name) }
-            }
+        }
+        // Only a query for one service tells whether it has no healthy instance or its health is unknown.
+        for name in Set(instances.map { $0[2] }).subtracting(found.map { $0[3] }) {
+            do { found += try served(name) } catch AgentClientError.refused(_, 503, _) { unknown.insert(name) }
         }
         let statuses = Dictionary(found.map { ($0.prefix(2), $0[2]) }) { first, _ in first }
         return instances.map { statuses[$0.prefix(2)] ?? (unknown.contains($0[2]) ? "unknown" : "critical") }

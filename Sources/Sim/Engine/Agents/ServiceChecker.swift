@@ -74,12 +74,18 @@ final class ServiceChecker {
         isPast(disturbances.hosts[host.index].troubledAt) && (host === observer || isPast(disturbances.networkAt))
     }
 
+    /// A host whose disk has recovered gets what it could not store with its next sync, which may be a whole interval away.
+    private func isUpToDate(_ observer: SimulatedHost) -> Bool {
+        guard let process = observer.process, process.core.controllers?.readiness.isReady == true else { return false }
+        return isPast(disturbances.hosts[observer.index].faultyDiskAt, by: process.node.configuration.sync.maximumInterval)
+    }
+
     /// True also during a graceful restart, which must not leave an answer empty.
     private func isLive(_ service: String, on host: SimulatedHost, for observer: SimulatedHost) -> Bool {
         let state = disturbances.hosts[host.index]
         guard let truth = services[host.index].instance(of: service).truth, truth.isHealthy, isPast(truth.since) else { return false }
         guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
-            isPast(disturbances.hosts[observer.index].faultyDiskAt), observer.process?.core.controllers?.readiness.isReady == true
+            isUpToDate(observer)
         else { return false }
         guard !isPast(state.awayAt) else { return true }
         // The instance must have been served when the restart began.
@@ -108,9 +114,7 @@ final class ServiceChecker {
     private func mayDoubt(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
         let (state, settings) = (disturbances.hosts[host.index], observer.settings.availability)
         if !isPast(state.leftAt, by: settings.restartTime) || !isPast(state.faultyDiskAt) { return true }
-        if !isPast(disturbances.hosts[observer.index].faultyDiskAt) || observer.process?.core.controllers?.readiness.isReady != true {
-            return true
-        }
+        if !isUpToDate(observer) { return true }
         // A doubt lasts while the members return, and one that is only suspected adds to it.
         let lost = hosts.count { $0 !== observer && now - disturbances.hosts[$0.index].reachedAt[observer.index] > .seconds(2) }
         let lastLoss = hosts.filter { $0 !== host }.flatMap { other in

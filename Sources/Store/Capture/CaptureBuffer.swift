@@ -13,7 +13,7 @@ struct CaptureBuffer {
         case delete
         /// The primary key changed. `payload` has `number << 1 | changed` and the new value for each column.
         case move
-        /// A `RowStamp`. `payload` has the least causal length and, if that is odd, the value of every column. It is empty after a rollback.
+        /// A `RowStamp`. `payload` has the least causal length and, if that is odd, every column's value. It is empty after a rollback.
         case stamp
         /// The next `count` events were rolled back. They still consume their sequence numbers, so they are kept without their values.
         case undone(count: Int32)

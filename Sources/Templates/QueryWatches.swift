@@ -167,7 +167,7 @@ private final class QueryWatch: Sendable {
     private enum State: Sendable {
         case starting
         case following
-        /// The subscription has become possible. A new table may be a view, which needs another one, so the next rendering subscribes again.
+        /// The subscription is now possible. A new table may be a view, which needs another one, so the next rendering subscribes again.
         case outdated
         case ended(TemplateError)
     }

@@ -16,7 +16,7 @@ extension Settings {
         },
         isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
         isolationTime(
-            "last_known", 300, from: 0, "for which a node serves the last known healthy instances in an isolation, or of a full disk"
+            "last_known", 300, from: 0, "for which a node serves the last known instances of hosts that are cut off or have a full disk"
         ) {
             $0.lastKnownTime = $1
         },

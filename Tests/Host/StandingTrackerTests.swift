@@ -127,6 +127,15 @@ import Testing
         #expect(view.at(311) == .trusted)
     }
 
+    @Test("standings: catching up does not end the doubt about a member that only the previous run knew")
+    func unheard() {
+        let view = View(.suspect)
+        view.facts.staleSince = .zero
+        #expect(view.at(9) == .trusted && view.at(10) == .doubted(.staleCopy))
+        view.facts.staleSince = nil
+        #expect(view.at(20) == .doubted(.staleCopy) && view.at(21, .alive) == .trusted)
+    }
+
     @Test("standings: after this node's start, earlier departures keep their time, and present members need no evidence")
     func start() {
         let left = View(.left)

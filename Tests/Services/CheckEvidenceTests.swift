@@ -80,6 +80,19 @@ import Testing
         }
     }
 
+    @Test("evidence: a TTL that expires during a restart waits for an update (seconds)", arguments: [14, 15])
+    func missedUpdate(seconds: Int64) async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, #""TTL":"12s""#, Self.passing, after: seconds)
+            await host.registry.open()
+            await host.registry.failUnverifiedChecks()
+            #expect(await host.registry.checks["up"]?.graceEnd == (seconds < 15 ? .zero + .seconds(10) : nil))
+            #expect(try status(host) == (seconds < 15 ? "passing" : "critical") && evidence(host)?.isCurrent == (seconds >= 15))
+            try await host.registry.report("up", Self.passing)
+            #expect(try status(host) == "passing" && evidence(host)?.isCurrent == true)
+        }
+    }
+
     @Test("evidence: the thresholds for failures protect only a fresh result (seconds)", arguments: [24, 25])
     func staleProbe(seconds: Int64) async throws {
         try await withDefinitions { path in

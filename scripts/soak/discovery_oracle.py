@@ -6,7 +6,8 @@
 The exception is a doubted host: one that has a full disk, has stopped gracefully, or was lost in an isolation. For a stated time, its last
 known instances are served if the answer would otherwise be empty. An agent may give an error only if it cannot know.
 
-An agent cannot learn anything while it is stopped, so the bound of the second rule does not count that time.
+An agent cannot learn anything while it is stopped, so the bound of the second rule does not count that time. When it starts, it has to hear
+again which hosts have a full disk.
 """
 
 import collections
@@ -18,6 +19,7 @@ from collections.abc import Iterable, Sequence
 # In seconds, as docs/guides/availability.md states them.
 BOUND = 15
 RESTART_TIME = 15
+HEARING_TIME = 2
 ISOLATION_WINDOW = 30
 ISOLATION_RECOVERY = 20
 
@@ -136,7 +138,11 @@ class Expectation:
         return any(fault.separates(self.agent, host) and fault.span.covers(since, until) for fault in self.faults)
 
     def may_be_live(self, instance: Instance) -> bool:
-        return instance.may_pass(self.horizon, self.ended) and not self.was_lost(instance.host, self.horizon, self.ended)
+        since = self.horizon
+        if any(fault.stops(self.agent) and fault.span.ended >= self.began - HEARING_TIME for fault in self.faults):
+            disks = [fault for fault in self.faults if fault.kind is Kind.FULL_DISK and instance.host in fault.hosts - {self.agent}]
+            since = self.before([*disks, *(fault for fault in self.faults if fault.stops(self.agent))])
+        return instance.may_pass(since, self.ended) and not self.was_lost(instance.host, self.horizon, self.ended)
 
     def is_protected(self, instance: Instance) -> bool:
         """Whether the instance was required until a single fault put its host in doubt, and the stated time has not passed."""

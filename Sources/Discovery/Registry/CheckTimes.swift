@@ -8,6 +8,10 @@ struct CheckTimes: Equatable, Sendable {
     static let period = Duration.seconds(5)
     /// The result of a probe stays fresh for this many of its intervals.
     private static let freshIntervals = 2
+    /// A graceful stop for less than this is a restart.
+    private static let restartTime = Duration.seconds(15)
+    /// The longest time that an application gets to repeat a TTL update that it could not deliver during a restart.
+    private static let graceLimit = Duration.seconds(10)
     private static let fileBytes = 16 << 20
     /// Times beyond this number of milliseconds are damaged.
     private static let latest: Int64 = 1 << 42
@@ -33,6 +37,14 @@ struct CheckTimes: Equatable, Sendable {
         let expiries = expiries.sorted { $0.key < $1.key }.map { JSONValue.Member($0.key, .integer($0.value)) }
         return JSONValue.members(("running_at", .integer(runningAt)), ("stopped", .boolean(hasStopped)), ("expiries", .object(expiries)))
             .json()
+    }
+
+    /// For how long a TTL check must not expire, because its updates could not be delivered during a restart; nil if it may.
+    func grace(of check: CheckDefinition, wall: Int64) -> Duration? {
+        guard case .heartbeat(let timeout) = check.probe, hasStopped, expiries[check.id] ?? 0 > runningAt,
+            (.zero..<Self.restartTime).contains(.milliseconds(wall - runningAt))
+        else { return nil }
+        return min(timeout, Self.graceLimit)
     }
 
     /// For how much longer the stored result of a check is fresh; zero if it is stale.

@@ -17,6 +17,8 @@ struct RegisteredCheck {
     var heardAt: Instant
     /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
+    /// The TTL does not expire before this time. See `CheckTimes.grace`.
+    var graceEnd: Instant?
 
     init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind, now: Instant) {
         heardAt = now

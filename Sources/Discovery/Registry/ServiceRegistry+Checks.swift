@@ -11,6 +11,8 @@ extension ServiceRegistry {
         if let old = checks[check.id] {
             checkIDs[old.definition.serviceID]?.remove(check.id)
             (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
+            // The new registration renews the TTL, for which the check was waiting.
+            if old.graceEnd != nil, backlog.unverified.contains(check.id) { settle(check.id) }
             if old.definition == check { new.task = old.task } else { old.task?.cancel() }
         } else {
             new.written = CheckResult(check.status, "")
@@ -59,7 +61,7 @@ extension ServiceRegistry {
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
         let heardAt = checks[id]?.heardAt
-        let rest = (heardAt ?? .zero) + timeout - backend.now
+        let rest = max((heardAt ?? .zero) + timeout, checks[id]?.graceEnd ?? .zero) - backend.now
         guard rest <= .zero else { return rest }
         try? await take(Self.expiredResult, of: id)
         // An update may have come while the expiry was being written, and may have expired too.

@@ -16,13 +16,15 @@ extension ServiceRegistry {
     }
 
     /// Whether rows without a local registration can safely be deleted.
-    private var removesStrayRows: Bool { hasNamesakes == false && knowsAll }
+    var removesStrayRows: Bool { hasNamesakes == false && knowsAll }
 
     /// Restores the rows of registered services between the rounds, until the task is cancelled. Earlier writes that arrive late can undo
     /// them, such as the deletions of this host's predecessor, and the services would be missing everywhere until the next round.
     func keepRows() async {
+        let start = backend.wall
         while await backend.sleep(for: max(Limits.rowsPause, Limits.pausePerRow * (services.count + checks.count))) {
             await reconcileRows(keepingStrays: true)
+            await settleLateRows(writtenBefore: start)
         }
     }
 
@@ -36,13 +38,23 @@ extension ServiceRegistry {
         do {
             if !isEmpty { _ = try await ServiceTables.provide(backend) }
             let wrong = try await (differingServices() + differingChecks()).filter { !$0.isLeftOver || !keepingStrays }
-            for part in wrong.parts(of: Limits.statements) { try await write(part) }
+            for part in Self.transactions(for: wrong) { try await write(part) }
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
             if !isEnding, !keepingStrays {
                 backend.log(.warning, "failed to reconcile the registered services with their tables", ["reason": "\(error)"])
             }
         }
+    }
+
+    /// A service stays together with its checks, because it looks healthy without them.
+    private static func transactions(for differences: [Difference]) -> [[Difference]] {
+        var parts: [[Difference]] = []
+        for (_, group) in Dictionary(grouping: differences, by: \.service).sorted(by: { $0.key < $1.key }) {
+            if parts.last.map({ $0.count + group.count > Limits.statements }) ?? true { parts.append([]) }
+            parts[parts.count - 1] += group
+        }
+        return parts
     }
 
     private func differingServices() async throws(StoreError) -> [Difference] {
@@ -86,7 +98,7 @@ extension ServiceRegistry {
         return found + missing.sorted().map { Difference(service: checks[$0]?.definition.serviceID ?? "", check: $0) }
     }
 
-    private func isMaintenance(_ check: String, of service: String) -> Bool {
+    func isMaintenance(_ check: String, of service: String) -> Bool {
         check == Self.maintenance(of: nil) || (check == Self.maintenance(of: service) && services[service] != nil)
     }
 
@@ -100,7 +112,7 @@ extension ServiceRegistry {
     }
 
     /// Writes the rows from the current registrations, which may have changed since the rows were read.
-    private func write(_ wrong: ArraySlice<Difference>) async throws(RegistryError) {
+    private func write(_ wrong: [Difference]) async throws(RegistryError) {
         // This cannot deadlock: no other code holds the lock of one service while it waits for another.
         let touched = Set(wrong.map(\.service)).sorted()
         for service in touched { await enter(service) }

@@ -5,7 +5,7 @@ import PatinaStore
 /// Keeps rows that no agent maintains from looking healthy: those of this host's predecessor, and those of forgotten hosts.
 extension ServiceRegistry {
     /// The prefix of the failing check of a service that has this host's name but is not registered here. The service's ID follows.
-    private static let unregistered = "_unregistered:"
+    static let unregistered = "_unregistered:"
 
     /// Selects the hosts that have rows of an agent, but are neither members nor external hosts.
     private static let forgottenQuery = """
@@ -22,6 +22,24 @@ extension ServiceRegistry {
         await markUnregistered(isDue: true)
         await claimAgentNames()
         await feed?.reload()
+    }
+
+    /// Settles the rows of a predecessor that arrive after `prepare`, as they do if this host has first synced with other new hosts.
+    ///
+    /// - Parameter start: when this process started, in milliseconds since 1970.
+    func settleLateRows(writtenBefore start: Int64) async {
+        guard !isEnding, !hasLiveNamesake, backend.availability.current.isCurrent else { return }
+        let older = "node = ?1 AND source = 'patina' AND updated_at < ?2"
+        let query = "SELECT id, NULL FROM consul_services WHERE \(older) UNION ALL SELECT service_id, id FROM consul_checks WHERE \(older)"
+        let hasStrays = try? await select(query, [.text(rows.host), .integer(start)]).contains { row in
+            let (service, check) = (row[0].name, row[1].name)
+            guard row[1] != .null else { return services[service] == nil && !markedServices.contains(service) }
+            return removesStrayRows && checks[check] == nil && !isMaintenance(check, of: service)
+        }
+        guard hasStrays == true else { return }
+        await checkHostNames()
+        await reconcileRows()
+        await markUnregistered(isDue: true)
     }
 
     /// Fails the services that `reconcileRows` has to keep although they are not registered here, because their agent may come back.
@@ -55,7 +73,7 @@ extension ServiceRegistry {
         }
     }
 
-    func unmark(_ service: String) async throws(RegistryError) {
+    private func unmark(_ service: String) async throws(RegistryError) {
         guard markedServices.contains(service) else { return }
         try await write([rows.deletion(ofCheck: Self.unregistered + service)])
         markedServices.remove(service)

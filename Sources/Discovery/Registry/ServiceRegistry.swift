@@ -183,9 +183,7 @@ public actor ServiceRegistry {
             throw RegistryError("more than \(Limits.services) services are registered here")
         }
         let others = (checkIDs[service.id] ?? []).subtracting(service.checks.map(\.id)).sorted()
-        try await carryOut(Change(service: service, checks: service.checks, kind: .service))
-        try await unmark(service.id)
-        if replacesChecks, !others.isEmpty { try await drop(others) }
+        try await carryOut(Change(service: service, checks: service.checks, kind: .service, replaced: replacesChecks ? others : []))
     }
 
     public func deregister(_ id: String) async throws(RegistryError) {
@@ -198,20 +196,23 @@ public actor ServiceRegistry {
         try await remove(id)
     }
 
-    /// The caller must hold the service's lock.
+    /// The caller must hold the service's lock. All rows go in one transaction, because other hosts may apply two in either order.
     func remove(_ id: String) async throws(RegistryError) {
         let own = (checkIDs[id] ?? []).sorted()
-        try await write([rows.deletion(ofService: id)] + own.map(rows.deletion(ofCheck:)))
+        let deletions = [rows.deletion(ofService: id)] + (own + [Self.maintenance(of: id)]).map(rows.deletion(ofCheck:))
         // Checks that were registered as part of the service are removed with its definition.
         let keys = own.compactMap { check in
             checks[check].flatMap { $0.kind == .service ? nil : ServiceJournal.Key(kind: $0.kind, id: check) }
         }
+        let entries: [ServiceJournal.Entry] = ([ServiceJournal.Key(kind: .service, id: id)] + keys).map { ($0, nil) }
+        let drain = "SELECT 1 FROM consul_checks WHERE node = ? AND id = ?"
+        let isDrained = try await !select(drain, [.text(rows.host), .text(Self.maintenance(of: id))]).isEmpty
+        // A crash between the two steps must neither leave healthy rows without a registration, nor bring a drained service back undrained.
+        if isDrained { try await write(deletions, after: entries) } else { try await write(deletions) }
         for check in own { end(check) }
         services[id] = nil
         given.remove(service: id)
-        try await forget(([ServiceJournal.Key(kind: .service, id: id)] + keys).map { ($0, nil) })
-        // Until the journal has the removal, a restart brings the service back, and it must then still be drained.
-        try await write([rows.deletion(ofCheck: Self.maintenance(of: id))])
+        if !isDrained { try await forget(entries) }
     }
 
     // MARK: Checks
@@ -285,6 +286,8 @@ public actor ServiceRegistry {
         var checks: [CheckDefinition] = []
         /// How its checks are stored in the journal.
         var kind: ServiceJournal.Kind
+        /// The IDs of the checks that it removes.
+        var replaced: [String] = []
     }
 
     /// Writes the journal first, so that a crash cannot leave a row without a registration; then the tables; then the in-memory state.
@@ -292,13 +295,11 @@ public actor ServiceRegistry {
         guard checks.count + change.checks.count(where: { checks[$0.id] == nil }) <= Limits.checks else {
             throw RegistryError("more than \(Limits.checks) checks are registered here")
         }
-        let previous = try await keep(entries(of: change))
         let results = change.checks.compactMap { check in checks[check.id].map { (id: check.id, result: $0.result) } }
-        do throws(RegistryError) { try await write(rows(of: change)) } catch {
-            _ = try? await keep(previous)
-            throw error
-        }
+        try await write(rows(of: change), after: entries(of: change))
+        for id in change.replaced { end(id) }
         if var service = change.service {
+            markedServices.remove(service.id)
             service.checks = []
             services[service.id] = service
             given.put(service)
@@ -307,15 +308,26 @@ public actor ServiceRegistry {
         for (id, result) in results where checks[id]?.written != result { stored(result, of: id) }
     }
 
+    /// Writes the journal and then the rows. If the rows cannot be written, the journal is restored.
+    private func write(_ changes: [ServiceRowChange], after entries: [ServiceJournal.Entry]) async throws(RegistryError) {
+        let previous = try await keep(entries)
+        do throws(RegistryError) { try await write(changes) } catch {
+            _ = try? await keep(previous)
+            throw error
+        }
+    }
+
+    /// They share one transaction, or another host could see the service without its old checks and before it has the new ones.
     private func rows(of change: Change) -> [ServiceRowChange] {
-        var changed: [ServiceRowChange] = []
+        var changed = change.replaced.map(rows.deletion(ofCheck:))
         if let service = change.service {
+            if markedServices.contains(service.id) { changed.append(rows.deletion(ofCheck: Self.unregistered + service.id)) }
             // A service that has never had details needs no lookup of them.
             let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
             changed.append(rows.put(service).with(hasDetails ? service.details : nil))
             // The rows of its remaining checks contain the service name too.
             if let old = services[service.id], old.name != service.name {
-                let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id)).sorted()
+                let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id) + change.replaced).sorted()
                 for check in others.compactMap({ checks[$0] }) {
                     changed.append(rows.put(check.definition, of: service.name, check.result))
                 }
@@ -331,23 +343,21 @@ public actor ServiceRegistry {
     /// Removes checks. The rows go first, so that a crash cannot leave a row without a registration.
     private func drop(_ ids: [String]) async throws(RegistryError) {
         try await write(ids.map(rows.deletion(ofCheck:)))
-        let entries = entries(of: Change(kind: .service), without: ids)
+        let entries = entries(of: Change(kind: .service, replaced: ids))
         for id in ids { end(id) }
         try await forget(entries)
     }
 
     /// The journal entries for a change. A check may previously have been standalone or part of another service.
-    ///
-    /// - Parameter gone: the IDs of removed checks.
-    private func entries(of change: Change, without gone: [String] = []) -> [ServiceJournal.Entry] {
-        let touched = Set(gone + change.checks.map(\.id))
+    private func entries(of change: Change) -> [ServiceJournal.Entry] {
+        let touched = Set(change.replaced + change.checks.map(\.id))
         var entries: [ServiceJournal.Entry] = []
         var owners: Set<String> = change.service.map { [$0.id] } ?? []
         for id in touched.sorted() {
             guard let old = checks[id] else { continue }
             if old.kind == .service {
                 owners.insert(old.definition.serviceID)
-            } else if old.kind != change.kind || gone.contains(id) {
+            } else if old.kind != change.kind || change.replaced.contains(id) {
                 entries.append((ServiceJournal.Key(kind: old.kind, id: id), nil))
             }
         }

@@ -44,6 +44,8 @@ struct StandingTracker {
         var wait: Wait?
         /// The protocol has forgotten it, but it may only be cut off.
         var isForgotten = false
+        /// Only the previous run knew it.
+        var isUnheard = false
     }
 
     private enum Copy { case current, doubted, unknown }
@@ -64,6 +66,7 @@ struct StandingTracker {
         for (row, since) in rows where row.record.actor != own {
             var entry = Entry(host: ServiceHost(record: row.record, state: row.state, since: since, standing: .trusted))
             Self.describe(&entry, by: row)
+            entry.isUnheard = row.state == .suspect
             if !row.state.isPresent { entry.wait = Wait(doubt: .restart, isServed: true, until: since + settings.restartTime) }
             entries[row.record.actor] = entry
             changes[row.record.actor] = entry.host
@@ -181,6 +184,8 @@ struct StandingTracker {
             }
         }
         if copy == .unknown, standing.isServed { return .unknown(.staleCopy) }
+        // Catching up does not end the doubt about a member that nobody has heard from.
+        if entry.isUnheard, standing == .trusted, entry.host.standing.doubt == .staleCopy { return entry.host.standing }
         return copy == .doubted && standing == .trusted ? .doubted(.staleCopy) : standing
     }
 
@@ -193,7 +198,7 @@ struct StandingTracker {
     /// As in the table, a member keeps its name until its new process has announced one.
     private static func describe(_ entry: inout Entry, by row: MemberChanges.Row) {
         (entry.host.record, entry.host.state, entry.host.roundTripClass) = (row.record, row.state, row.roundTripClass)
-        entry.isForgotten = false
+        (entry.isForgotten, entry.isUnheard) = (false, false)
         guard !row.attributes.isEmpty else { return }
         (entry.host.name, entry.host.region, entry.isEphemeral) = (row.attributes.host, row.attributes.region, row.attributes.isEphemeral)
     }

@@ -37,9 +37,9 @@ extension MigrationAction: SimulatedFault {
         switch source {
         case .statements(let statements): return RandomMigration.Step(statements: statements)
         case .random(let seed):
+            let files = simulation.scenario.schema + AgentTables.ofConsul
             var migration = RandomMigration(
-                schema: try store.schemaInForce(),
-                protecting: simulation.scenario.schema.flatMap(\.tableNames) + AgentTables.all.map(\.name),
+                schema: try store.schemaInForce(), protecting: files.flatMap(\.tableNames) + AgentTables.all.map(\.name),
                 random: Random(seed: seed).fork("node", UInt64(host.index)))
             return migration.step(mark: firing * simulation.hosts.count + host.index)
         }

@@ -18,7 +18,16 @@ struct Disturbances {
         /// The last time at which each other host could reach it on some path.
         var reachedAt: [Instant]
         var isLeaving = false
+        /// The last time at which it had not yet found the other hosts and caught up after a start or a fault.
+        var recoveringAt = Instant.distantPast
+        /// That time as of `leftAt`.
+        var wasRecoveringAt = Instant.distantPast
     }
+
+    /// A recovery has ended once there has been no sign of it for this long.
+    private static let recoveryPause = Duration.seconds(3)
+    /// A host that lacks more versions than this is still catching up. Gossip is always ahead by a few.
+    private static let backlog: UInt64 = 8
 
     var hosts: [Host]
     /// The last time at which a fault affected a link.
@@ -55,13 +64,30 @@ struct Disturbances {
             if machine.isStalled || machine.isRemoved || isClone || machine.holdsBackVersions { hosts[index].troubledAt = now }
             if !machine.diskFaults.isEmpty { hosts[index].faultyDiskAt = now }
             if hosts[index].isLeaving { hosts[index].awayAt = now } else if !machine.isUp { hosts[index].crashedAt = now }
+            if !isSettled(index, now: now), isRecovering(machine, among: machines) { hosts[index].recoveringAt = now }
             for other in machines.indices where runs(machine) && parts[other] == parts[index] { hosts[index].reachedAt[other] = now }
+        }
+    }
+
+    /// Whether a host has recovered from its start and from all faults.
+    func isSettled(_ index: Int, now: Instant) -> Bool {
+        let host = hosts[index]
+        return now - max(networkAt, host.troubledAt, host.faultyDiskAt, host.starts[1], host.recoveringAt) > Self.recoveryPause
+    }
+
+    /// Other checks limit how long this may take.
+    private func isRecovering(_ machine: SimulatedHost, among machines: [SimulatedHost]) -> Bool {
+        guard let process = machine.process else { return false }
+        guard process.core.controllers?.readiness.isReady == true, process.node.lack.versions <= Self.backlog else { return true }
+        return machines.contains { other in
+            other !== machine && other.isUp && !other.isRemoved && !hosts[other.index].isLeaving
+                && process.node.member(other.identity)?.state.isPresent != true
         }
     }
 }
 
 extension Instant {
-    fileprivate static let distantPast = Instant.zero - .seconds(86_400)
+    static let distantPast = Instant.zero - .seconds(86_400)
 }
 
 extension SimulatedHost {

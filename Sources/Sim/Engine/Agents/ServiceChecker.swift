@@ -11,16 +11,21 @@ import PatinaSimMeasures
 ///   of a doubted host, for a limited time, in an answer that has no other.
 final class ServiceChecker {
     static let bound = Duration.seconds(15)
+    /// The bound does not end before a host has been in contact with the others, and has caught up, for this long.
+    private static let recoveryBound = Duration.seconds(10)
 
     var disturbances: Disturbances
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private let services: [HostServices]
+    /// A host may miss deletions, because it is away for longer than tombstones are kept.
+    private let mayDiffer: Bool
+    private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[String]: Instant] = [:]
 
-    init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices]) {
-        (self.findings, self.hosts, self.services) = (findings, hosts, services)
+    init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
+        (self.findings, self.hosts, self.services, self.mayDiffer) = (findings, hosts, services, mayDiffer)
         disturbances = Disturbances(hostCount: hosts.count)
     }
 
@@ -45,8 +50,7 @@ final class ServiceChecker {
                 ?? (answer?.isEmpty == false ? nil : required.first)
             {
                 let what = answer == nil ? "gives an error for" : "does not serve"
-                findings.violated(
-                    .liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
+                violated(.liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
             }
             findings.outcome.liveInstances += UInt64(required.count)
             if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
@@ -63,20 +67,31 @@ final class ServiceChecker {
                 if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) {
                     continue
                 }
-                findings.violated(
-                    .deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
+                violated(.deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
             }
         }
     }
 
+    private func violated(_ check: HostCheck, _ detail: String) {
+        guard mayDiffer else { return findings.violated(check, detail) }
+        guard allowed.insert(check).inserted else { return }
+        findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
+    }
+
+    private func hasRecovered(_ host: SimulatedHost, before time: Instant) -> Bool {
+        time - disturbances.hosts[host.index].recoveringAt >= Self.recoveryBound
+    }
+
     /// Whether no fault has touched the two hosts or the network for the bound, apart from their disks and the host's processes.
     private func areInTouch(_ host: SimulatedHost, _ observer: SimulatedHost) -> Bool {
-        isPast(disturbances.hosts[host.index].troubledAt) && (host === observer || isPast(disturbances.networkAt))
+        guard isPast(disturbances.hosts[host.index].troubledAt) else { return false }
+        return host === observer || isPast(disturbances.networkAt) && hasRecovered(observer, before: now)
     }
 
     /// A host whose disk has recovered gets what it could not store with its next sync, which may be a whole interval away.
     private func isUpToDate(_ observer: SimulatedHost) -> Bool {
-        guard let process = observer.process, process.core.controllers?.readiness.isReady == true else { return false }
+        guard let process = observer.process, process.core.controllers?.readiness.isReady == true, hasRecovered(observer, before: now)
+        else { return false }
         return isPast(disturbances.hosts[observer.index].faultyDiskAt, by: process.node.configuration.sync.maximumInterval)
     }
 
@@ -87,12 +102,13 @@ final class ServiceChecker {
         guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
             isUpToDate(observer)
         else { return false }
-        guard !isPast(state.awayAt) else { return true }
+        guard !isPast(state.awayAt) else { return hasRecovered(host, before: now) }
         // The instance must have been served when the restart began.
         let before = state.leftAt - Self.bound
-        let isQuick = state.awayAt - state.leftAt < observer.settings.availability.restartTime / 2
+        let isQuick = max(state.awayAt, state.recoveringAt) - state.leftAt < observer.settings.availability.restartTime / 2
         let start = state.isLeaving ? state.starts[1] : state.starts[0]
-        return isQuick && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
+        return isQuick && state.wasRecoveringAt <= state.leftAt - Self.recoveryBound && hasRecovered(observer, before: state.leftAt)
+            && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
     }
 
     /// Why an instance must not be served; nil if it may be.
@@ -103,7 +119,7 @@ final class ServiceChecker {
         }
         guard let truth = services[host.index].instance(of: service).truth, !truth.isHealthy, isPast(truth.since),
             areInTouch(host, observer),
-            isPast(state.starts[0])
+            isPast(state.starts[0]), now - services[host.index].lackedOwnRowsAt >= Self.recoveryBound
         else { return nil }
         return "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)"
     }

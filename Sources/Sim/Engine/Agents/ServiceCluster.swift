@@ -19,12 +19,13 @@ final class ServiceCluster: @unchecked Sendable {
     var catalogueChanged: (SimulatedHost) -> Void = { _ in }
 
     init(
-        _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport, _ subscribers: SubscriberPool
+        _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport,
+        _ subscribers: SubscriberPool, mayDiffer: Bool
     ) {
         (self.hosts, self.transport, self.subscribers, clock) = (hosts, transport, subscribers, findings.clock)
         machines = hosts.map { _ in HostServices(clock: findings.clock) }
         names = Set(faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] }).sorted()
-        checker = ServiceChecker(findings, hosts: hosts, services: machines)
+        checker = ServiceChecker(findings, hosts: hosts, services: machines, mayDiffer: mayDiffer)
         let indexes = ForeignIndexes(mutant: hosts.first?.settings.machine.mutant?.ofHost)
         watchers = names.map { ServiceWatcher(of: $0, findings, indexes: indexes) }
     }
@@ -58,6 +59,7 @@ final class ServiceCluster: @unchecked Sendable {
         host.services?.stop()
         guard !checker.disturbances.hosts[host.index].isLeaving else { return }
         (checker.disturbances.hosts[host.index].isLeaving, checker.disturbances.hosts[host.index].leftAt) = (true, clock.now)
+        checker.disturbances.hosts[host.index].wasRecoveringAt = checker.disturbances.hosts[host.index].recoveringAt
         sample()
     }
 
@@ -132,6 +134,10 @@ final class ServiceCluster: @unchecked Sendable {
         for index in replaced { checker.disturbances.hosts[index].troubledAt = clock.now }
         replaced.removeAll { hosts[$0].isUp }
         sample()
+        for (host, machine) in zip(hosts, machines) where machine.lacksOwnRows {
+            machine.lacksOwnRows = !host.isUp || !checker.disturbances.isSettled(host.index, now: clock.now)
+            machine.lackedOwnRowsAt = clock.now
+        }
         let catalogues = hosts.map { host in host.services.flatMap { $0.takesRequests && !host.isStalled ? $0.catalogue : nil } }
         for case (let host, let catalogue?) in zip(hosts, catalogues) { checker.check(catalogue, of: host, services: names) }
         for watcher in watchers { watcher.step(among: catalogues) }

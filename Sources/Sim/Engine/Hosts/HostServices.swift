@@ -44,10 +44,13 @@ final class SimulatedInstance: @unchecked Sendable {
     var requests = 0
     /// Whether it should be served, and since when its checks must have known that; nil if that is uncertain.
     private(set) var truth: (isHealthy: Bool, since: Instant)?
+    /// Since when it has been unregistered, drained and failing.
+    private var deadSince: [Instant?] = [nil, nil, nil]
 
     init(_ service: String, clock: VirtualClock) {
         (self.service, self.clock) = (service, clock)
-        truth = (false, clock.now - .seconds(3_600))
+        deadSince[0] = clock.now - .seconds(3_600)
+        update()
     }
 
     var checkID: String { "service:\(service)" }
@@ -66,20 +69,30 @@ final class SimulatedInstance: @unchecked Sendable {
     }
 
     private func update() {
-        let isDead = isRegistered == false || isDrained == true || !failures.isEmpty && !checks.contains(.none)
-        let isLive = isRegistered == true && isDrained == false && (failures.isEmpty || checks == [.none])
-        guard isDead || isLive else {
+        let (known, holds) = (clock.now + Self.checkTime, [isRegistered == false, isDrained == true, isFailing])
+        // A deregistration must not interrupt a death. If another reason ends, hosts may learn of that before they learn of the next.
+        if holds[0], deadSince[0] == nil, let truth, !truth.isHealthy { deadSince[0] = truth.since }
+        deadSince = zip(holds, deadSince).map { $0 ? $1 ?? known : nil }
+        if let since = deadSince.compactMap({ $0 }).min() {
+            truth = (false, since)
+        } else if isRegistered == true, isDrained == false, failures.isEmpty || checks == [.none] {
+            if truth?.isHealthy != true { truth = (true, known) }
+        } else {
             truth = nil
-            return
         }
-        if truth?.isHealthy != isLive { truth = (isLive, clock.now + Self.checkTime) }
     }
+
+    private var isFailing: Bool { !failures.isEmpty && !checks.contains(.none) }
 }
 
 /// The services of one machine, and the files of its registry. They outlive the agent's processes.
 final class HostServices {
     let (definitions, times) = (SimulatedFile("state.db-services"), SimulatedFile("state.db-services-times"))
     private(set) var instances: [SimulatedInstance] = []
+    /// The database was replaced and has not caught up, so a change of maintenance mode may lose against an earlier one.
+    var lacksOwnRows = false
+    /// The last time at which that was so. Until then, the rows of its predecessor may be unknown to it.
+    var lackedOwnRowsAt = Instant.distantPast
     private let clock: VirtualClock
 
     init(clock: VirtualClock) { self.clock = clock }
@@ -92,6 +105,7 @@ final class HostServices {
 
     /// The database was replaced, and maintenance mode is stored there.
     func databaseReplaced(losingFiles: Bool) {
+        lacksOwnRows = true
         if losingFiles { (definitions.content, times.content) = (nil, nil) }
         for instance in instances {
             instance.isDrained = nil

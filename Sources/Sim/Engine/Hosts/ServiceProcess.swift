@@ -81,16 +81,18 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
 
     func deregister(_ instance: SimulatedInstance) {
         if instance.isRegistered != false { instance.isRegistered = nil }
+        let isCertain = !services.lacksOwnRows
         request(.deregister(service: instance.service), for: instance) {
             instance.isRegistered = false
             // Maintenance mode ends with the service.
-            (instance.isDrained, instance.checks) = (false, [])
+            (instance.isDrained, instance.checks) = (isCertain ? false : nil, [])
         }
     }
 
     func drain(_ instance: SimulatedInstance, _ isOn: Bool) {
         if instance.isDrained != isOn { instance.isDrained = nil }
-        request(.maintenance(service: instance.service, isOn: isOn), for: instance) { instance.isDrained = isOn }
+        let isCertain = !services.lacksOwnRows
+        request(.maintenance(service: instance.service, isOn: isOn), for: instance) { instance.isDrained = isCertain ? isOn : nil }
     }
 
     /// Gives the host a row in `consul_nodes`, which makes it look like an external one.

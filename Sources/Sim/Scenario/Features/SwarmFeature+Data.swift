@@ -138,6 +138,8 @@ extension SwarmFeature {
                 beyond = "tombstones"
                 // Refused versions are retried with backoff, and only then can an audit find the differences.
                 draw.drain(for: .seconds(100))
+                // Nothing else finds a deletion that a running host has missed.
+                if !draw.has("audits") { draw.set("node.sync.audit_interval", "6s") }
                 // The manual allows the rows to differ then. The implicit checks require a status that says so.
                 draw.lift(
                     .always(.matchesOracle), .always(.noAcknowledgedWriteLost), .eventually(.converged, after: .init(.heal), within: .zero))

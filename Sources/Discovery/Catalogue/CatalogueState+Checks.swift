@@ -1,8 +1,19 @@
 import PatinaCore
 import PatinaJSON
 
-/// Decodes the checks of hosts and instances.
+/// Decodes instances, and the checks of hosts and instances.
 extension CatalogueState {
+    func instance(_ place: Place) -> ServiceInstance? {
+        guard let row = hosts[place.node]?.services[place.id] else { return nil }
+        var reader = ByteReader(row.cells)
+        func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
+        let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
+        return ServiceInstance(
+            node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
+            port: port.number, address: address.name
+        ).with(row.details, row.indexes)
+    }
+
     /// The checks that determine an instance's health: its own and its host's.
     func checks(of service: ServiceInstance) -> [HealthCheck] {
         var checks = checks(on: service.node, of: service.id, tags: service.tags)

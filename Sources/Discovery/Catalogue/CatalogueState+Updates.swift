@@ -36,6 +36,7 @@ extension CatalogueState {
     /// About how many rows `apply` will change.
     func cost(of update: CatalogueUpdate) -> Int {
         guard let members = update.members else { return update.count }
+        // unordered: a sum.
         return namesWithRows.reduce(update.count) { sum, name in
             guard hosts[name]?.member.map({ $0.standing == .gone }) != members[name].map({ $0.standing == .gone }) else { return sum }
             return sum + (hosts[name]?.services.count ?? 0) + (withheld[name]?.services.count ?? 0)
@@ -48,6 +49,7 @@ extension CatalogueState {
         var update = update
         let concernsHosts =
             update.isComplete || update.members != nil || update.knowsMembers || !update.records.isEmpty || !update.claims.isEmpty
+        // unordered: the rows that are added for these hosts are sorted below.
         let before = concernsHosts ? namesWithRows.map { (name: $0, withholding: withholding(on: $0)) } : []
         if update.isComplete {
             for name in claims { update.claims.addIfAbsent(false, for: name) }

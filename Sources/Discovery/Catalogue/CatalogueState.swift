@@ -240,6 +240,7 @@ struct CatalogueState {
         guard !knowsMembers else { return }
         knowsMembers = true
         index += 1
+        // unordered: all get the same index.
         for (name, host) in hosts where !host.isNode || host.member == nil && claims.contains(name) {
             touchHealth(of: "", on: name)
             touchChecks(on: name)
@@ -359,6 +360,7 @@ struct CatalogueState {
         let view = ServiceView(name: instances.first?.service.name ?? name, instances: instances)
         if service.view == nil {
             if viewCount >= Self.viewLimit {
+                // unordered: all are dropped.
                 for key in services.keys { services[key]?.view = nil }
                 viewCount = 0
             }
@@ -420,17 +422,6 @@ struct CatalogueState {
         }
         if let name = hostAddresses?[address] { return .node(name) }
         return ownAddresses[address]?.first.flatMap(instance).map { .service($0.name) }
-    }
-
-    func instance(_ place: Place) -> ServiceInstance? {
-        guard let row = hosts[place.node]?.services[place.id] else { return nil }
-        var reader = ByteReader(row.cells)
-        func next() -> Value { (try? ValueCodec.read(from: &reader)) ?? .null }
-        let (name, tags, meta, port, address) = (next(), next(), next(), next(), next())
-        return ServiceInstance(
-            node: place.node, id: place.id, name: name.name, tags: Self.tags(tags), meta: MetaEntry.list(json: meta.bytes),
-            port: port.number, address: address.name
-        ).with(row.details, row.indexes)
     }
 
     /// Resolves a host name case-insensitively.

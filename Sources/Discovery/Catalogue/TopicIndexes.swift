@@ -27,6 +27,7 @@ struct TopicIndexes {
     /// Call when the subject of a topic is gone.
     mutating func retire(_ topic: CatalogueTopic, at index: UInt64) {
         guard indexes[topic] != nil, extinct.insert(topic).inserted, extinct.count > Self.extinctLimit else { return }
+        // unordered: all are deleted.
         for topic in extinct { indexes[topic] = nil }
         (extinct, floor) = ([], index)
     }

@@ -49,6 +49,7 @@ struct TableChanges: Sendable {
     /// The rows of the mirrored tables, by table and key. Nil is a deleted row.
     var mirrored: [String: [[Value]: [Value]?]] = [:]
 
+    // unordered: a sum.
     var count: Int { mirrored.values.reduce(catalogue.count) { $0 + $1.count } }
 
     mutating func set(_ row: [Value], of table: FollowedTable, exists: Bool = true) {

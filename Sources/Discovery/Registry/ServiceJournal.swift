@@ -154,6 +154,7 @@ final class ServiceJournal: Sendable {
     func write(_ entries: [Entry]) throws(FileFailure) -> [Entry] {
         try contents.withLock { contents throws(FileFailure) in
             var (previous, changed): ([Entry], [Entry]) = ([], [])
+            // unordered: the parameter is an array.
             for (key, value) in entries {
                 let (old, new) = (contents.entries[key], value?.json())
                 guard old != new else { continue }
@@ -224,6 +225,7 @@ final class ServiceJournal: Sendable {
         for kind in Kind.allCases {
             let entries = contents.entries.filter { $0.key.kind == kind }.sorted { $0.key.id < $1.key.id }.map(\.value)
             bytes += Array("\(bytes.isEmpty ? "{" : ",\n")\"\(kind.rawValue)\":[".utf8)
+            // unordered: sorted above.
             for (number, entry) in entries.enumerated() { bytes += Array(number == 0 ? "\n".utf8 : ",\n".utf8) + entry }
             bytes.append(UInt8(ascii: "]"))
         }

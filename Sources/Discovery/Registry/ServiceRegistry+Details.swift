@@ -152,7 +152,7 @@ extension ServiceRegistry {
 
     /// Writes from the current registrations, which may have changed since the details were read.
     private func rewriteDetails(_ wrong: ArraySlice<(service: String, check: String?)>) async throws(RegistryError) {
-        let touched = Set(wrong.map(\.service)).sorted()
+        let touched: [String] = Set(wrong.map(\.service)).sorted()
         for service in touched { await enter(service) }
         defer { for service in touched { leave(service) } }
         let changes = wrong.compactMap { service, check -> ServiceRowChange? in

@@ -114,7 +114,7 @@ extension ServiceRegistry {
     /// Writes the rows from the current registrations, which may have changed since the rows were read.
     private func write(_ wrong: [Difference]) async throws(RegistryError) {
         // This cannot deadlock: no other code holds the lock of one service while it waits for another.
-        let touched = Set(wrong.map(\.service)).sorted()
+        let touched: [String] = Set(wrong.map(\.service)).sorted()
         for service in touched { await enter(service) }
         defer { for service in touched { leave(service) } }
         var changes: [ServiceRowChange] = []

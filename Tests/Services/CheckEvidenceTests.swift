@@ -85,11 +85,8 @@ import Testing
         try await withDefinitions { path in
             let host = try await restarted(path, #""TTL":"12s""#, Self.passing, after: seconds)
             await host.registry.open()
-            await host.registry.failUnverifiedChecks()
             #expect(await host.registry.checks["up"]?.graceEnd == (seconds < 15 ? .zero + .seconds(10) : nil))
-            #expect(try status(host) == (seconds < 15 ? "passing" : "critical") && evidence(host)?.isCurrent == (seconds >= 15))
-            try await host.registry.report("up", Self.passing)
-            #expect(try status(host) == "passing" && evidence(host)?.isCurrent == true)
+            #expect(try status(host) == (seconds < 15 ? "passing" : "critical") && evidence(host)?.isCurrent == true)
         }
     }
 

@@ -1,6 +1,7 @@
 // Goal: no host can see an instance as healthy by mistake, in whatever order the writes of its agent and of a predecessor arrive.
 // Method: a registry on a real store. The tests record its transactions, make its disk fail, and add rows as a late sync does.
 
+import Foundation
 import PatinaIO
 import PatinaProtocol
 import TestSupport
@@ -61,14 +62,90 @@ import Testing
         }
     }
 
+    @Test("row order: services whose rows were deleted come back drained (what was drained)", arguments: ["web", nil], [true, false])
+    func deletedRows(service: String?, isStillOn: Bool) async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.register(Self.web)
+            for isOn in [true, isStillOn] { try await host.registry.setMaintenance(of: service, isOn, reason: "") }
+            _ = try host.tables.transact([Statement("DELETE FROM consul_services"), Statement("DELETE FROM consul_checks")])
+            let restarted = try RegisteredHost(path: path, tables: host.tables)
+            let seen = try await states(of: host) { await restarted.registry.open() }
+            #expect(seen == [[], (isStillOn ? [ServiceRegistry.maintenance(of: service)] : []) + ["old", "web"]])
+        }
+    }
+
+    @Test("row order: a drain that loses against an earlier deletion is written again (what was drained)", arguments: ["web", nil])
+    func lostDrain(service: String?) async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.register(Self.web)
+            try await host.registry.setMaintenance(of: service, true, reason: "disk")
+            let drained = try host.checks()
+            _ = try host.tables.transact([Statement("DELETE FROM consul_checks WHERE id <> 'old'")])
+            await host.registry.reconcileRows(keepingStrays: true)
+            #expect(try drained.count == 2 && host.checks() == drained)
+        }
+    }
+
+    @Test("row order: a removal that a full disk keeps in the journal is taken back later")
+    func failedUndo() async throws {
+        try await withDefinitions { path in
+            let folder = path + "-folder"
+            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: false)
+            let host = try RegisteredHost(path: folder + "/services")
+            try await host.register(Self.web)
+            try await host.registry.setMaintenance(of: "web", true, reason: "")
+            // The journal has the removal by then.
+            host.tables.before = { _ in try? FileManager.default.moveItem(atPath: folder, toPath: folder + "-away") }
+            host.tables.isBroken = true
+            await #expect(throws: RegistryError.self) { try await host.registry.deregister("web") }
+            try FileManager.default.moveItem(atPath: folder + "-away", toPath: folder)
+            func stored() throws -> [String] { try ServiceJournal(AgentFile(folder + "/services")).load().map(\.key.kind.rawValue) }
+            let journal = await host.registry.journal
+            #expect(try stored().isEmpty && journal.needsRepair)
+            await host.registry.tidy()
+            #expect(try stored() == ["maintenance", "services"] && !journal.needsRepair)
+        }
+    }
+
+    @Test("row order: after a restore, a later result that peers bring back stands until the check has a new one")
+    func restoredResult() async throws {
+        try await withDefinitions { path in
+            let first = try RegisteredHost(path: path, wallClock: { 10 })
+            try await first.register(Self.web)
+            try await first.registry.report("old", CheckResult(.passing, ""))
+            let host = try RegisteredHost(path: path, tables: first.tables, wallClock: { 30 })
+            await host.registry.open()
+            let later = Statement("UPDATE consul_checks SET status = 'critical', updated_at = 20")
+            for status in ["critical", "passing"] {
+                _ = try host.tables.transact([later])
+                await host.registry.reconcileRows()
+                #expect(try host.checks().map { $0[1] } == [status])
+                try await host.registry.report("old", CheckResult(.passing, ""))
+            }
+        }
+    }
+
+    @Test("row order: an ID in another Unicode normalization form neither replaces nor deregisters a service")
+    func normalization() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.register(#"{"Name":"web","ID":"\u00e9"}"#)
+            await #expect(throws: RegistryError.self) { try await host.register(#"{"Name":"web","ID":"e\u0301"}"#) }
+            await #expect(throws: RegistryError.self) { try await host.registry.deregister("e\u{301}") }
+            #expect(try host.tables.texts("SELECT hex(id) FROM consul_services") == [["C3A9"]])
+        }
+    }
+
     @Test("row order: only rows from before the start count as a predecessor's (written at)", arguments: [99, 100])
     func lateRows(time: Int) async throws {
         try await withDefinitions { path in
-            let host = try RegisteredHost(path: path)
+            let host = try RegisteredHost(path: path, wallClock: { 100 })
             await host.registry.prepare()
             let insert = "INSERT INTO consul_services (node, id, name, updated_at, source) VALUES ('h', 'db', 'db', \(time), 'patina')"
             _ = try host.tables.transact([Statement(insert)])
-            await host.registry.settleLateRows(writtenBefore: 100)
+            await host.registry.settleLateRows()
             #expect(try host.tables.texts("SELECT id FROM consul_services") == (time < 100 ? [] : [["db"]]))
         }
     }

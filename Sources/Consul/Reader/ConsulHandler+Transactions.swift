@@ -39,7 +39,7 @@ extension ConsulHandler {
         let perform = { @Sendable () async throws -> Void in
             switch try await keys.perform(transaction) {
             case .committed(let entries):
-                if entries.isEmpty, !transaction.writes, !reader.catalogue.availability.isCopyCurrent {
+                if !transaction.writes, !reader.catalogue.availability.isCopyCurrent, Self.deniesKeys(transaction, entries) {
                     return exchange.respond(noLeaderResponse)
                 }
                 let fields = Self.defaultFields + (transaction.writes ? [] : stateFields(index: 1))
@@ -57,6 +57,13 @@ extension ConsulHandler {
             if authenticator.isOpen { try await perform() } else { try await ServiceCaller.writing(for: caller, perform) }
         } catch {
             exchange.respond(Self.text(Refusal(500, (error as? KeyValueError)?.reason ?? "\(error)")))
+        }
+    }
+
+    /// Whether the result of a transaction that only reads says that a key or a tree does not exist.
+    private static func deniesKeys(_ transaction: KeyValueTransaction, _ entries: [KeyValueTransaction.Entry]) -> Bool {
+        transaction.operations.contains { operation in
+            !entries.contains { $0.exists && (operation.verb == .getTree ? $0.key.starts(with: operation.key) : $0.key == operation.key) }
         }
     }
 

@@ -19,6 +19,8 @@ struct RegisteredCheck {
     var criticalSince: Instant?
     /// The TTL does not expire before this time. See `CheckTimes.grace`.
     var graceEnd: Instant?
+    /// An earlier process has registered it.
+    var isRestored = false
 
     init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind, now: Instant) {
         heardAt = now

@@ -23,6 +23,8 @@ final class ServiceJournal: Sendable {
         case check = "checks"
         /// A standalone check registered through the admin socket. It may run commands.
         case ownCheck = "own_checks"
+        /// The maintenance mode of a service, or with an empty ID of the host. Older releases ignore it.
+        case maintenance
     }
 
     struct Key: Hashable, Sendable {
@@ -54,6 +56,8 @@ final class ServiceJournal: Sendable {
         /// The file's size after this process last wrote it; nil if it must be rewritten.
         var fileBytes: Int?
         var documentBytes = 0
+        /// The file has a change that was taken back.
+        var needsRepair = false
     }
 
     let file: any LocalFile
@@ -177,12 +181,29 @@ final class ServiceJournal: Sendable {
                 }
                 try keep(changed, &contents)
             } catch {
-                for (key, value) in previous { contents.entries[key] = value?.json() }
-                contents.entryBytes = contents.entries.values.reduce(0) { $0 + $1.count }
+                Self.restore(previous, in: &contents)
                 throw error
             }
             return previous
         }
+    }
+
+    /// Takes back a change whose rows could not be written. If the disk refuses that too, `tidy` or the next write stores it.
+    ///
+    /// - Parameter entries: the result of `write`.
+    func undo(_ entries: [Entry]) {
+        guard (try? write(entries)) == nil else { return }
+        contents.withLock { contents in
+            Self.restore(entries, in: &contents)
+            (contents.fileBytes, contents.needsRepair) = (nil, true)
+        }
+    }
+
+    var needsRepair: Bool { contents.withLock { $0.needsRepair } }
+
+    private static func restore(_ previous: [Entry], in contents: inout Contents) {
+        for (key, value) in previous { contents.entries[key] = value?.json() }
+        contents.entryBytes = contents.entries.values.reduce(0) { $0 + $1.count }
     }
 
     /// Compacts the file into a single document, which older releases can read too.
@@ -224,6 +245,7 @@ final class ServiceJournal: Sendable {
         var bytes: [UInt8] = []
         for kind in Kind.allCases {
             let entries = contents.entries.filter { $0.key.kind == kind }.sorted { $0.key.id < $1.key.id }.map(\.value)
+            if kind == .maintenance, entries.isEmpty { continue }
             bytes += Array("\(bytes.isEmpty ? "{" : ",\n")\"\(kind.rawValue)\":[".utf8)
             // unordered: sorted above.
             for (number, entry) in entries.enumerated() { bytes += Array(number == 0 ? "\n".utf8 : ",\n".utf8) + entry }
@@ -237,6 +259,6 @@ final class ServiceJournal: Sendable {
         if contents.isShared { bytes += Array(",\n\"shared\":true".utf8) }
         bytes += Array((contents.hasCopies ? ",\n\"copies\":true}" : "}").utf8)
         try file.replace(with: bytes, isDurable: true)
-        (contents.fileBytes, contents.documentBytes) = (bytes.count, bytes.count)
+        (contents.fileBytes, contents.documentBytes, contents.needsRepair) = (bytes.count, bytes.count, false)
     }
 }

@@ -11,8 +11,7 @@ extension ServiceRegistry {
         if let old = checks[check.id] {
             checkIDs[old.definition.serviceID]?.remove(check.id)
             (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
-            // The new registration renews the TTL, for which the check was waiting.
-            if old.graceEnd != nil, backlog.unverified.contains(check.id) { settle(check.id) }
+            new.isRestored = old.isRestored
             if old.definition == check { new.task = old.task } else { old.task?.cancel() }
         } else {
             new.written = CheckResult(check.status, "")

@@ -32,8 +32,8 @@ extension ServiceRegistry {
                 // Without the file, a whole TTL keeps an upgrade from failing the check.
                 checks[id]?.heardAt = now - timeout + (rest ?? timeout)
                 checks[id]?.graceEnd = times?.grace(of: check, wall: wall).map { now + $0 }
-                guard rest == .zero else { continue }
-                if checks[id]?.graceEnd == nil { checks[id]?.found = Self.expiredResult }
+                guard rest == .zero, checks[id]?.graceEnd == nil else { continue }
+                checks[id]?.found = Self.expiredResult
             } else if rest ?? .zero > .zero {
                 continue
             }
@@ -46,7 +46,7 @@ extension ServiceRegistry {
     func failUnverifiedChecks() async {
         guard !backlog.unverified.isEmpty, await backend.sleep(for: CheckSchedule.beginning(among: checks.count) + Limits.verifyingTime)
         else { return }
-        for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && checks[id]?.graceEnd == nil && !isEnding {
+        for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && !isEnding {
             try? await take(checks[id]?.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
         }
     }

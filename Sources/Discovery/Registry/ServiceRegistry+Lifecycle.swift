@@ -63,7 +63,7 @@ extension ServiceRegistry {
     }
 
     /// Compacts the journal, so that an older release can read it.
-    private func tidy() async {
+    func tidy() async {
         _ = await backend.runBlocking { [journal] in Result { () throws(FileFailure) in try journal.tidy() } }
     }
 
@@ -91,6 +91,7 @@ extension ServiceRegistry {
                 case .check, .ownCheck:
                     let check = try CheckDefinition(stored: value)
                     if key.kind == .check, check.hasCommand { foreignCommands.append(check.id) } else { remember(check, key.kind) }
+                case .maintenance: maintenanceReasons[key.id] = value["Reason"]?.string ?? ""
                 }
             } catch {
                 knowsAll = false
@@ -115,6 +116,7 @@ extension ServiceRegistry {
         // Files of older releases can list one check under two services. The last one wins.
         if let old = checks[check.id] { checkIDs[old.definition.serviceID]?.remove(check.id) }
         checks[check.id] = RegisteredCheck(check, kind, now: backend.now)
+        checks[check.id]?.isRestored = true
         checkIDs[check.serviceID, default: []].insert(check.id)
         given.put(check)
     }

@@ -11,6 +11,10 @@ extension ServiceRegistry {
         var check: String?
         /// The row has no registration on this host.
         var isLeftOver = false
+        /// The service has no row.
+        var isMissing = false
+        /// Only the row of its maintenance mode is missing.
+        var isUndrained = false
         /// The row's tags, if the service lets other clients change them.
         var tags: [String]?
     }
@@ -21,10 +25,10 @@ extension ServiceRegistry {
     /// Restores the rows of registered services between the rounds, until the task is cancelled. Earlier writes that arrive late can undo
     /// them, such as the deletions of this host's predecessor, and the services would be missing everywhere until the next round.
     func keepRows() async {
-        let start = backend.wall
         while await backend.sleep(for: max(Limits.rowsPause, Limits.pausePerRow * (services.count + checks.count))) {
             await reconcileRows(keepingStrays: true)
-            await settleLateRows(writtenBefore: start)
+            await settleLateRows()
+            if journal.needsRepair { await tidy() }
         }
     }
 
@@ -33,11 +37,16 @@ extension ServiceRegistry {
     /// As in Consul, rows without a local registration are deleted; otherwise a reinstalled host would keep its predecessor's services
     /// forever. While another host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
     func reconcileRows(keepingStrays: Bool = false) async {
-        let isEmpty = services.isEmpty && checks.isEmpty
+        let isEmpty = services.isEmpty && checks.isEmpty && drainedIDs.isEmpty
         guard !isEnding, !isEmpty || removesStrayRows && !keepingStrays else { return }
         do {
             if !isEmpty { _ = try await ServiceTables.provide(backend) }
-            let wrong = try await (differingServices() + differingChecks()).filter { !$0.isLeftOver || !keepingStrays }
+            var wrong = try await differences(keepingStrays: keepingStrays)
+            if !wrong.isEmpty, !backend.availability.current.isCurrent {
+                // A new or restored host delays its writes while it catches up, and the rows that arrive meanwhile have the latest results.
+                _ = try await backend.transact([Statement("DELETE FROM consul_checks WHERE false")])
+                wrong = try await differences(keepingStrays: keepingStrays)
+            }
             for part in Self.transactions(for: wrong) { try await write(part) }
         } catch {
             if isEmpty, let error = error as? StoreError, ServiceTables.isMissing(error) { return }
@@ -57,6 +66,10 @@ extension ServiceRegistry {
         return parts
     }
 
+    private func differences(keepingStrays: Bool) async throws(StoreError) -> [Difference] {
+        try await (differingServices() + differingChecks()).filter { !$0.isLeftOver || !keepingStrays }
+    }
+
     private func differingServices() async throws(StoreError) -> [Difference] {
         var (missing, found) = (Set(services.keys), [] as [Difference])
         let batches = try await ownRows(of: .services)
@@ -73,19 +86,23 @@ extension ServiceRegistry {
                 }
             }
         }
-        return found + missing.sorted().map { Difference(service: $0) }
+        return found + missing.sorted().map { Difference(service: $0, isMissing: true) }
     }
 
     private func differingChecks() async throws(StoreError) -> [Difference] {
         var (missing, found) = (Set(checks.keys), [] as [Difference])
+        var undrained = drainedIDs
         let batches = try await ownRows(of: .checks)
         while let batch = try await batches.next() {
             for row in batch {
                 let id = row[1].name
                 missing.remove(id)
-                // A result from before the restart stays valid until the check runs again.
-                if checks[id]?.written == nil, let status = ServiceHealth(rawValue: row[5].name) {
+                if isMaintenance(id, of: row[2].name) { undrained.remove(row[2].name) }
+                // A result from before the restart stays valid until the check runs again. After a restore, peers bring back later ones.
+                let isInherited = checks[id].map { $0.isRestored && $0.found == nil } == true && row[7].number < startedAt
+                if checks[id]?.written == nil || isInherited, let status = ServiceHealth(rawValue: row[5].name) {
                     checks[id]?.written = CheckResult(status, row[6].name)
+                    if isInherited { checks[id]?.note(status, at: backend.now) }
                 }
                 if let check = checks[id] {
                     guard hasNamesakes != true, !change(for: check).matches(row) else { continue }
@@ -95,11 +112,8 @@ extension ServiceRegistry {
                 }
             }
         }
+        found += undrained.sorted().map { Difference(service: $0, isUndrained: true) }
         return found + missing.sorted().map { Difference(service: checks[$0]?.definition.serviceID ?? "", check: $0) }
-    }
-
-    func isMaintenance(_ check: String, of service: String) -> Bool {
-        check == Self.maintenance(of: nil) || (check == Self.maintenance(of: service) && services[service] != nil)
     }
 
     private func change(for check: RegisteredCheck) -> ServiceRowChange {
@@ -114,12 +128,13 @@ extension ServiceRegistry {
     /// Writes the rows from the current registrations, which may have changed since the rows were read.
     private func write(_ wrong: [Difference]) async throws(RegistryError) {
         // This cannot deadlock: no other code holds the lock of one service while it waits for another.
-        let touched: [String] = Set(wrong.map(\.service)).sorted()
+        let drained = wrong.flatMap { $0.isMissing ? [$0.service, ""] : $0.isUndrained ? [$0.service] : [] }
+        let touched: [String] = Set(wrong.map(\.service) + drained).sorted()
         for service in touched { await enter(service) }
         defer { for service in touched { leave(service) } }
-        var changes: [ServiceRowChange] = []
+        var changes = Set(drained).sorted().compactMap(restoredMaintenance)
         var results: [(id: String, result: CheckResult)] = []
-        for difference in wrong {
+        for difference in wrong where !difference.isUndrained {
             if difference.isLeftOver {
                 if let id = difference.check {
                     if checks[id] == nil { changes.append(rows.deletion(ofCheck: id)) }

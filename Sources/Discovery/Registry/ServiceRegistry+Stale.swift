@@ -25,13 +25,11 @@ extension ServiceRegistry {
     }
 
     /// Settles the rows of a predecessor that arrive after `prepare`, as they do if this host has first synced with other new hosts.
-    ///
-    /// - Parameter start: when this process started, in milliseconds since 1970.
-    func settleLateRows(writtenBefore start: Int64) async {
+    func settleLateRows() async {
         guard !isEnding, !hasLiveNamesake, backend.availability.current.isCurrent else { return }
         let older = "node = ?1 AND source = 'patina' AND updated_at < ?2"
         let query = "SELECT id, NULL FROM consul_services WHERE \(older) UNION ALL SELECT service_id, id FROM consul_checks WHERE \(older)"
-        let hasStrays = try? await select(query, [.text(rows.host), .integer(start)]).contains { row in
+        let hasStrays = try? await select(query, [.text(rows.host), .integer(startedAt)]).contains { row in
             let (service, check) = (row[0].name, row[1].name)
             guard row[1] != .null else { return services[service] == nil && !markedServices.contains(service) }
             return removesStrayRows && checks[check] == nil && !isMaintenance(check, of: service)

@@ -124,6 +124,12 @@ public actor ServiceRegistry {
     var foreignCommands: [String] = []
     /// The locked services and their waiters. Each waiter is a request or a check's task, which bounds their number.
     private(set) var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
+    /// Why each service was put into maintenance mode. The host's reason is under the empty ID.
+    var maintenanceReasons: [String: String] = [:]
+    /// Those of these IDs whose maintenance mode this process has turned on.
+    var drainedIDs: Set<String> = []
+    /// In milliseconds since 1970. Rows with an earlier time were written by another process.
+    let startedAt: Int64
 
     /// - Parameters:
     ///   - host: the name of this host in the tables.
@@ -139,7 +145,7 @@ public actor ServiceRegistry {
         _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, node: NodeDefinition = NodeDefinition(), rounds: Rounds
     ) {
         (self.backend, self.rounds, self.syncsConsul, ownNode, executor) = (backend, rounds, syncsConsul, node, backend.executor)
-        rows = ServiceRows(host: host) { backend.wall }
+        (rows, startedAt) = (ServiceRows(host: host) { backend.wall }, backend.wall)
         (journal, timesFile) = (ServiceJournal(files.definitions), files.times)
     }
 
@@ -182,6 +188,10 @@ public actor ServiceRegistry {
         guard services[service.id] != nil || services.count < Limits.services else {
             throw RegistryError("more than \(Limits.services) services are registered here")
         }
+        // Swift takes such IDs for equal, and SQLite does not.
+        guard services[service.id]?.id.utf8.elementsEqual(service.id.utf8) != false else {
+            throw RegistryError("a service with this ID in another Unicode normalization form is registered here: use that form")
+        }
         let others = (checkIDs[service.id] ?? []).subtracting(service.checks.map(\.id)).sorted()
         try await carryOut(Change(service: service, checks: service.checks, kind: .service, replaced: replacesChecks ? others : []))
     }
@@ -190,7 +200,7 @@ public actor ServiceRegistry {
         await open()
         await enter(id)
         defer { leave(id) }
-        guard services[id] != nil else {
+        guard services[id]?.id.utf8.elementsEqual(id.utf8) == true else {
             throw RegistryError("Unknown service ID \"\(id)\". Ensure that the service ID is passed, not the service name.", .unknown)
         }
         try await remove(id)
@@ -204,13 +214,16 @@ public actor ServiceRegistry {
         let keys = own.compactMap { check in
             checks[check].flatMap { $0.kind == .service ? nil : ServiceJournal.Key(kind: $0.kind, id: check) }
         }
-        let entries: [ServiceJournal.Entry] = ([ServiceJournal.Key(kind: .service, id: id)] + keys).map { ($0, nil) }
+        let entries: [ServiceJournal.Entry] = ([.service, .maintenance].map { ServiceJournal.Key(kind: $0, id: id) } + keys).map {
+            ($0, nil)
+        }
         let drain = "SELECT 1 FROM consul_checks WHERE node = ? AND id = ?"
         let isDrained = try await !select(drain, [.text(rows.host), .text(Self.maintenance(of: id))]).isEmpty
         // A crash between the two steps must neither leave healthy rows without a registration, nor bring a drained service back undrained.
         if isDrained { try await write(deletions, after: entries) } else { try await write(deletions) }
         for check in own { end(check) }
-        services[id] = nil
+        (services[id], maintenanceReasons[id]) = (nil, nil)
+        drainedIDs.remove(id)
         given.remove(service: id)
         if !isDrained { try await forget(entries) }
     }
@@ -262,22 +275,6 @@ public actor ServiceRegistry {
         }
     }
 
-    /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
-    public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryError) {
-        await open()
-        await enter(id ?? "")
-        defer { leave(id ?? "") }
-        if let id, services[id] == nil { throw RegistryError("Unknown service ID \"\(id)\"", .unknown) }
-        let check = Self.maintenance(of: id)
-        guard isOn else { return try await write([rows.deletion(ofCheck: check)]) }
-        let title = id == nil ? "Node Maintenance Mode" : "Service Maintenance Mode"
-        let text = reason.isEmpty ? "Maintenance mode is enabled, but no reason was provided. This is a default message." : reason
-        let service = (id ?? "", id.flatMap { services[$0]?.name } ?? "")
-        try await write([rows.put(check, service: service, title, CheckResult(.critical, text))])
-    }
-
-    static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? "_node_maintenance" }
-
     // MARK: Changes
 
     /// What a registration changes.
@@ -309,10 +306,10 @@ public actor ServiceRegistry {
     }
 
     /// Writes the journal and then the rows. If the rows cannot be written, the journal is restored.
-    private func write(_ changes: [ServiceRowChange], after entries: [ServiceJournal.Entry]) async throws(RegistryError) {
+    func write(_ changes: [ServiceRowChange], after entries: [ServiceJournal.Entry]) async throws(RegistryError) {
         let previous = try await keep(entries)
         do throws(RegistryError) { try await write(changes) } catch {
-            _ = try? await keep(previous)
+            await backend.runBlocking { [journal] in journal.undo(previous) }
             throw error
         }
     }

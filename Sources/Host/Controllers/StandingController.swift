@@ -90,7 +90,10 @@ final class StandingController: Controller {
         guard attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
         switch node.health(of: actor)?.health.checks {
         case nil: return .missing
-        case .current(let version): return version == 0 || node.ledger.isComplete(actor, version) ? .sound : .missing
+        case .current(let version):
+            // After a restart, the version may belong to any table, and wait here for a schema or for the end of a pause.
+            return version == 0 || node.ledger.isComplete(actor, version) || node.ledger[actor]?.partials[version]?.missing.isEmpty == true
+                ? .sound : .missing
         case .verifying: return .pending
         case .unpublished: return .unpublished
         }

@@ -71,7 +71,7 @@ extension KeyValueStore {
             let current = cell.flatMap { cell in promptListing(of: .key(key))?.entries.first { $0.holds(cell) } }
             return KeyValueTransaction.Entry(
                 key: key, cell: KeyValueCell(withValue ? cell?.value ?? [] : [], flags: cell?.flags ?? 0),
-                createIndex: current?.createIndex ?? 0, modifyIndex: current?.modifyIndex ?? 0)
+                createIndex: current?.createIndex ?? 0, modifyIndex: current?.modifyIndex ?? 0, exists: cell != nil)
         }
         return zip(transaction.operations, rows).flatMap { operation, rows -> [KeyValueTransaction.Entry] in
             if operation.verb == .set { return [entry(operation.key, operation.cell, withValue: false)] }

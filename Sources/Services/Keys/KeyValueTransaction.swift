@@ -31,6 +31,8 @@ package struct KeyValueTransaction: Sendable {
         /// Both are 0 unless the key still has this value when the transaction has ended.
         package let createIndex: UInt64
         package let modifyIndex: UInt64
+        /// False for the placeholder of `get-or-empty`.
+        package let exists: Bool
     }
 
     package enum Outcome: Sendable {

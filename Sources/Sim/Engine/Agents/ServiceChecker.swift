@@ -13,6 +13,8 @@ final class ServiceChecker {
     static let bound = Duration.seconds(15)
     /// The bound does not end before a host has been in contact with the others, and has caught up, for this long.
     private static let recoveryBound = Duration.seconds(10)
+    /// The time in which all hosts learn that another one has returned.
+    private static let noticeTime = Duration.seconds(3)
 
     var disturbances: Disturbances
     private let findings: AgentFindings
@@ -50,7 +52,8 @@ final class ServiceChecker {
                 ?? (answer?.isEmpty == false ? nil : required.first)
             {
                 let what = answer == nil ? "gives an error for" : "does not serve"
-                violated(.liveInstances, "node:\(observer.index) \(what) the healthy instance of \(service) on node:\(missing.index)")
+                violated(
+                    .liveInstances, by: observer, about: missing, "\(what) the healthy instance of \(service) on node:\(missing.index)")
             }
             findings.outcome.liveInstances += UInt64(required.count)
             if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
@@ -67,13 +70,16 @@ final class ServiceChecker {
                 if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) {
                     continue
                 }
-                violated(.deadInstances, "node:\(observer.index) serves the instance of \(service) on node:\(host.index), \(reason)")
+                violated(.deadInstances, by: observer, about: host, "serves the instance of \(service) on node:\(host.index), \(reason)")
             }
         }
     }
 
-    private func violated(_ check: HostCheck, _ detail: String) {
-        guard mayDiffer else { return findings.violated(check, detail) }
+    private func violated(_ check: HostCheck, by observer: SimulatedHost, about host: SimulatedHost, _ what: String) {
+        let detail = "node:\(observer.index) \(what)"
+        let sql = "SELECT id FROM consul_services WHERE node = ?1 UNION SELECT id FROM consul_checks WHERE node = ?1 ORDER BY 1"
+        func rows(at reader: SimulatedHost) -> [[Value]]? { try? reader.process?.rows(of: Statement(sql, .positional([.text(host.name)]))) }
+        guard mayDiffer, rows(at: observer) != rows(at: host) else { return findings.violated(check, detail) }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
     }
@@ -105,7 +111,8 @@ final class ServiceChecker {
         guard !isPast(state.awayAt) else { return hasRecovered(host, before: now) }
         // The instance must have been served when the restart began.
         let before = state.leftAt - Self.bound
-        let isQuick = max(state.awayAt, state.recoveringAt) - state.leftAt < observer.settings.availability.restartTime / 2
+        let limit = observer.settings.availability.restartTime
+        let isQuick = state.awayAt - state.leftAt < limit / 2 && state.recoveringAt - state.leftAt < limit - Self.noticeTime
         let start = state.isLeaving ? state.starts[1] : state.starts[0]
         return isQuick && state.wasRecoveringAt <= state.leftAt - Self.recoveryBound && hasRecovered(observer, before: state.leftAt)
             && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before

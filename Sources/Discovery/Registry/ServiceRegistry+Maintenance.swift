@@ -1,0 +1,38 @@
+import PatinaJSON
+
+/// Maintenance mode, which is a failing check.
+///
+/// The process that has turned it on restores the row like any other. Later ones go by the row, because an older release may have ended the
+/// mode meanwhile. They use the copy in the journal only if the service has no row either.
+extension ServiceRegistry {
+    /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
+    public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryError) {
+        await open()
+        await enter(id ?? "")
+        defer { leave(id ?? "") }
+        if let id, services[id] == nil { throw RegistryError("Unknown service ID \"\(id)\"", .unknown) }
+        let text = reason.isEmpty ? "Maintenance mode is enabled, but no reason was provided. This is a default message." : reason
+        let change = isOn ? maintenanceRow(of: id, reason: text) : rows.deletion(ofCheck: Self.maintenance(of: id))
+        let copy: JSONValue? = isOn ? .members(("ID", .string(id ?? "")), ("Reason", .string(text))) : nil
+        try await write([change], after: [(ServiceJournal.Key(kind: .maintenance, id: id ?? ""), copy)])
+        maintenanceReasons[id ?? ""] = isOn ? text : nil
+        if isOn { drainedIDs.insert(id ?? "") } else { drainedIDs.remove(id ?? "") }
+    }
+
+    static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? "_node_maintenance" }
+
+    func isMaintenance(_ check: String, of service: String) -> Bool {
+        check == Self.maintenance(of: nil) || (check == Self.maintenance(of: service) && services[service] != nil)
+    }
+
+    /// The row that restores the maintenance mode of a service, or with an empty ID of the host; nil if the mode is off.
+    func restoredMaintenance(of id: String) -> ServiceRowChange? {
+        maintenanceReasons[id].map { maintenanceRow(of: id.isEmpty ? nil : id, reason: $0) }
+    }
+
+    private func maintenanceRow(of id: String?, reason: String) -> ServiceRowChange {
+        let title = id == nil ? "Node Maintenance Mode" : "Service Maintenance Mode"
+        let service = (id ?? "", id.flatMap { services[$0]?.name } ?? "")
+        return rows.put(Self.maintenance(of: id), service: service, title, CheckResult(.critical, reason))
+    }
+}

@@ -6,6 +6,7 @@ import signal
 from typing import Any
 
 from harness import Agent, Workspace, check, check_equal, wait_until
+from key_values import call
 from services import Finder
 
 NODE = '[consul]\nnode_address = "192.0.2.7"\nnode_meta = { rack = "r1", zone = "" }\n'
@@ -152,6 +153,9 @@ def test_out_of_date(workspace: Workspace) -> None:
     two.cli("kv", "put", "mode", "new")
     check_equal(two.cli("kv", "get", "mode").stdout, "new", "a key that the host has")
     check_uncertain("kv get late/a", "kv list late/", "kv export late/", "service list late")
+    for verb, key, status in (("get-or-empty", "mode", 200), ("get-or-empty", "late/a", 500), ("get-tree", "late/", 500)):
+        body = json.dumps([{"KV": {"Verb": "get", "Key": "mode"}}, {"KV": {"Verb": verb, "Key": key}}]).encode()
+        check_equal(call(two, "PUT", "txn", body, root="/v1/").status, status, f"a transaction with {verb} {key}")
     wait_for_health(two, [("web", "passing")])
     wait_until(lambda: f"so {keys} is left alone" in two.log_text(), 30, f"the template of the keys is held\n{two.log_end()}")
     wait_until(has_failing_template, 30, "the template of the service fails")

@@ -46,6 +46,16 @@ import Testing
         #expect(seen.withLock { $0 } == [Array(repeating: .critical, count: count), []] && catalogue.version == 2)
     }
 
+    @Test("updates: a result that arrives before its check fails only its own service (ID)", arguments: ["service:x", "disk"])
+    func partialCheck(id: String) {
+        let catalogue = ServiceCatalogue(now: 1)
+        var update = CatalogueUpdate()
+        for name in ["x", "y"] { update.set(service("a", name), of: .services) }
+        update.set([.text("a"), .text(id), .text(""), .text(""), .text(""), .text("critical"), .text(""), .integer(1), .null], of: .checks)
+        catalogue.apply(update)
+        #expect(Self.summary(catalogue) == ["a/x critical", id == "disk" ? "a/y critical" : "a/y passing"])
+    }
+
     @Test("updates: step by step they give the same catalog as a load, while hosts leave, return and are forgotten")
     func sameAsLoad() {
         var random = Random(seed: 3)

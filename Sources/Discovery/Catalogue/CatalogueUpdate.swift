@@ -27,13 +27,22 @@ struct CatalogueUpdate: Sendable {
             records.updateValue(exists ? .init(address: row[1].name, meta: MetaEntry.list(json: row[2].bytes)) : nil, forKey: row[0].name)
         case .checks:
             let check = CatalogueState.Check(
-                serviceID: row[2].name, cells: CatalogueTable.cells(row[3..<7]), updatedAt: row[7].number, source: RowSource(row[8]))
+                serviceID: Self.serviceID(ofCheck: row), cells: CatalogueTable.cells(row[3..<7]), updatedAt: row[7].number,
+                source: RowSource(row[8]))
             checks.updateValue(exists ? check : nil, forKey: CatalogueTable.place(row))
         case .services:
             let service = CatalogueState.ServiceRow(
                 cells: CatalogueTable.cells(row[2..<7]), updatedAt: row[7].number, source: RowSource(row[8]))
             services.updateValue(exists ? service : nil, forKey: CatalogueTable.place(row))
         }
+    }
+
+    /// A result that overtakes the insert of its check creates a row with only the changed columns. Without a service, it would apply to
+    /// the whole host. Only a default ID tells such a row from a host's check that someone has inserted with SQL.
+    private static func serviceID(ofCheck row: [Value]) -> String {
+        let (prefix, service) = ("service:".utf8, row[2].name)
+        guard service.isEmpty, row[8] == .null, row[4].name.isEmpty, row[1].bytes.starts(with: prefix) else { return service }
+        return String(decoding: row[1].bytes.dropFirst(prefix.count), as: UTF8.self)
     }
 
     /// - Parameter row: the `RecordDetails.columns` of `consul_details`.

@@ -88,6 +88,22 @@ import Testing
         }
     }
 
+    @Test("row order: a new process keeps a drain unless it was ended without the journal", arguments: ["web", nil], [true, false])
+    func confirmedDrain(service: String?, wasEnded: Bool) async throws {
+        try await withDefinitions { path in
+            let first = try RegisteredHost(path: path)
+            try await first.register(Self.web)
+            try await first.registry.setMaintenance(of: service, true, reason: "")
+            if wasEnded { _ = try first.tables.transact([Statement("DELETE FROM consul_checks WHERE id <> 'old'")]) }
+            let host = try RegisteredHost(path: path, tables: first.tables)
+            await host.registry.prepare()
+            _ = try host.tables.transact([Statement("DELETE FROM consul_services"), Statement("DELETE FROM consul_checks")])
+            if service != nil { try await host.register(Self.web) } else { await host.registry.reconcileRows() }
+            #expect(try host.checks().map { $0[0] } == (wasEnded ? [] : [ServiceRegistry.maintenance(of: service)]) + ["old"])
+            #expect(try ServiceJournal(AgentFile(path)).load().count == (wasEnded ? 1 : 2))
+        }
+    }
+
     @Test("row order: a removal that a full disk keeps in the journal is taken back later")
     func failedUndo() async throws {
         try await withDefinitions { path in
@@ -120,6 +136,7 @@ import Testing
             let later = Statement("UPDATE consul_checks SET status = 'critical', updated_at = 20")
             for status in ["critical", "passing"] {
                 _ = try host.tables.transact([later])
+                try await host.register(Self.web)
                 await host.registry.reconcileRows()
                 #expect(try host.checks().map { $0[1] } == [status])
                 try await host.registry.report("old", CheckResult(.passing, ""))

@@ -28,6 +28,9 @@ struct RegisteredCheck {
         self.kind = kind
     }
 
+    /// Its result is still that of an earlier process. After a restore, peers may bring back a later one.
+    var isInherited: Bool { isRestored && found == nil }
+
     /// The result that the table should hold. A status change whose write failed is still pending.
     var result: CheckResult {
         if let found, found.status != written?.status { return found }

@@ -46,6 +46,7 @@ extension ServiceRegistry {
         await checkHostNames()
         await reconcileOwnNode()
         await reconcileRows()
+        await confirmMaintenance()
         await markUnregistered(isDue: hasNamesakes == true)
         await reconcileDetails(knowsMembers: backend.availability.current.isCurrent)
         await claimAgentNames()

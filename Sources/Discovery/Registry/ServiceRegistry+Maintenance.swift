@@ -1,9 +1,10 @@
+import PatinaCore
 import PatinaJSON
 
 /// Maintenance mode, which is a failing check.
 ///
-/// The process that has turned it on restores the row like any other. Later ones go by the row, because an older release may have ended the
-/// mode meanwhile. They use the copy in the journal only if the service has no row either.
+/// The journal has a copy, from which a lost row is restored. A new process first confirms the copy, because an older release may have
+/// ended the mode meanwhile, or the disk may have been rolled back. Until then, it uses the copy only if the service has no row either.
 extension ServiceRegistry {
     /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
     public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryError) {
@@ -17,6 +18,28 @@ extension ServiceRegistry {
         try await write([change], after: [(ServiceJournal.Key(kind: .maintenance, id: id ?? ""), copy)])
         maintenanceReasons[id ?? ""] = isOn ? text : nil
         if isOn { drainedIDs.insert(id ?? "") } else { drainedIDs.remove(id ?? "") }
+    }
+
+    /// Keeps each copy from before the start unless the service has outlived its maintenance row. Call after `reconcileRows`.
+    func confirmMaintenance() async {
+        guard !isEnding, backend.availability.current.isCurrent else { return }
+        let query = """
+            SELECT EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND ?2 IN ('', id))
+                AND NOT EXISTS (SELECT 1 FROM consul_checks WHERE node = ?1 AND id = ?3)
+            """
+        for id in maintenanceReasons.keys.sorted() where !drainedIDs.contains(id) {
+            await enter(id)
+            defer { leave(id) }
+            guard maintenanceReasons[id] != nil, !drainedIDs.contains(id) else { continue }
+            // After a failure, the next round tries again.
+            let values: [Value] = [.text(rows.host), .text(id), .text(Self.maintenance(of: id.isEmpty ? nil : id))]
+            guard let found = try? await select(query, values) else { continue }
+            if found.first?[0] != .integer(1), id.isEmpty || services[id] != nil {
+                drainedIDs.insert(id)
+            } else if (try? await forget([(ServiceJournal.Key(kind: .maintenance, id: id), nil)])) != nil {
+                maintenanceReasons[id] = nil
+            }
+        }
     }
 
     static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? "_node_maintenance" }

@@ -98,8 +98,8 @@ extension ServiceRegistry {
                 let id = row[1].name
                 missing.remove(id)
                 if isMaintenance(id, of: row[2].name) { undrained.remove(row[2].name) }
-                // A result from before the restart stays valid until the check runs again. After a restore, peers bring back later ones.
-                let isInherited = checks[id].map { $0.isRestored && $0.found == nil } == true && row[7].number < startedAt
+                // A result from before the restart stays valid until the check runs again.
+                let isInherited = checks[id]?.isInherited == true && row[7].number < startedAt
                 if checks[id]?.written == nil || isInherited, let status = ServiceHealth(rawValue: row[5].name) {
                     checks[id]?.written = CheckResult(status, row[6].name)
                     if isInherited { checks[id]?.note(status, at: backend.now) }

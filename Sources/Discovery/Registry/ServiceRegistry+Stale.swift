@@ -19,6 +19,7 @@ extension ServiceRegistry {
         await checkHostNames()
         await reconcileOwnNode()
         await reconcileRows()
+        await confirmMaintenance()
         await markUnregistered(isDue: true)
         await claimAgentNames()
         await feed?.reload()

@@ -126,7 +126,7 @@ public actor ServiceRegistry {
     private(set) var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
     /// Why each service was put into maintenance mode. The host's reason is under the empty ID.
     var maintenanceReasons: [String: String] = [:]
-    /// Those of these IDs whose maintenance mode this process has turned on.
+    /// Those of these IDs whose maintenance mode this process has turned on or confirmed.
     var drainedIDs: Set<String> = []
     /// In milliseconds since 1970. Rows with an earlier time were written by another process.
     let startedAt: Int64
@@ -319,6 +319,7 @@ public actor ServiceRegistry {
         var changed = change.replaced.map(rows.deletion(ofCheck:))
         if let service = change.service {
             if markedServices.contains(service.id) { changed.append(rows.deletion(ofCheck: Self.unregistered + service.id)) }
+            if drainedIDs.contains(service.id), let drain = restoredMaintenance(of: service.id) { changed.append(drain) }
             // A service that has never had details needs no lookup of them.
             let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
             changed.append(rows.put(service).with(hasDetails ? service.details : nil))
@@ -326,13 +327,15 @@ public actor ServiceRegistry {
             if let old = services[service.id], old.name != service.name {
                 let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id) + change.replaced).sorted()
                 for check in others.compactMap({ checks[$0] }) {
-                    changed.append(rows.put(check.definition, of: service.name, check.result))
+                    changed.append(rows.put(check.definition, of: service.name, check.result, keepsResult: check.isInherited))
                 }
             }
         }
         for check in change.checks {
             let name = (change.service ?? services[check.serviceID])?.name ?? ""
-            changed.append(rows.register(check, of: name, checks[check.id]?.result ?? CheckResult(check.status, "")))
+            let old = checks[check.id]
+            changed.append(
+                rows.register(check, of: name, old?.result ?? CheckResult(check.status, ""), keepsResult: old?.isInherited == true))
         }
         return changed
     }

@@ -74,31 +74,33 @@ struct ServiceRows: Sendable {
     }
 
     /// - Parameter service: the name of the check's service; empty for a check of the host.
-    func put(_ check: CheckDefinition, of service: String, _ result: CheckResult) -> ServiceRowChange {
-        put(check.id, service: (check.serviceID, service), check.name, result)
+    func put(_ check: CheckDefinition, of service: String, _ result: CheckResult, keepsResult: Bool = false) -> ServiceRowChange {
+        put(check.id, service: (check.serviceID, service), check.name, result, keepsResult: keepsResult)
     }
 
     /// Like `put`, for a check whose definition may have changed.
-    func register(_ check: CheckDefinition, of service: String, _ result: CheckResult) -> ServiceRowChange {
-        put(check, of: service, result).with(check.details, mark: .string(check.name))
+    func register(_ check: CheckDefinition, of service: String, _ result: CheckResult, keepsResult: Bool = false) -> ServiceRowChange {
+        put(check, of: service, result, keepsResult: keepsResult).with(check.details, mark: .string(check.name))
     }
 
     /// - Parameters:
     ///   - node: nil for this host.
     ///   - service: the service's ID, which is empty for a host-level check, and its name.
+    ///   - keepsResult: an existing row keeps its result and its time.
     func put(
-        _ id: String, on node: String? = nil, service: (id: String, name: String), _ name: String, _ result: CheckResult
+        _ id: String, on node: String? = nil, service: (id: String, name: String), _ name: String, _ result: CheckResult,
+        keepsResult: Bool = false
     ) -> ServiceRowChange {
-        let now = wallClock()
+        let (now, new) = (wallClock(), keepsResult ? "consul_checks" : "excluded")
         let statement = Statement(
             """
             INSERT INTO consul_checks (node, id, service_id, service_name, name, status, output, updated_at, source)
             VALUES (?, ?, ?, ?, ?, ?, ?, ?, 'patina')
             ON CONFLICT (node, id) DO UPDATE SET service_id = excluded.service_id, service_name = excluded.service_name,
-                name = excluded.name, status = excluded.status, output = excluded.output, updated_at = excluded.updated_at,
+                name = excluded.name, status = \(new).status, output = \(new).output, updated_at = \(new).updated_at,
                 source = excluded.source
             WHERE service_id IS NOT excluded.service_id OR service_name IS NOT excluded.service_name OR name IS NOT excluded.name
-                OR status IS NOT excluded.status OR output IS NOT excluded.output OR source IS NOT excluded.source
+                OR status IS NOT \(new).status OR output IS NOT \(new).output OR source IS NOT excluded.source
             """,
             .positional([
                 .text(node ?? host), .text(id), .text(service.id), .text(service.name), .text(name),

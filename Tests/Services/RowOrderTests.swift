@@ -70,7 +70,7 @@ import Testing
             for isOn in [true, isStillOn] { try await host.registry.setMaintenance(of: service, isOn, reason: "") }
             _ = try host.tables.transact([Statement("DELETE FROM consul_services"), Statement("DELETE FROM consul_checks")])
             let restarted = try RegisteredHost(path: path, tables: host.tables)
-            let seen = try await states(of: host) { await restarted.registry.open() }
+            let seen = try await states(of: host) { try await restarted.register(Self.web) }
             #expect(seen == [[], (isStillOn ? [ServiceRegistry.maintenance(of: service)] : []) + ["old", "web"]])
         }
     }
@@ -98,9 +98,22 @@ import Testing
             let host = try RegisteredHost(path: path, tables: first.tables)
             await host.registry.prepare()
             _ = try host.tables.transact([Statement("DELETE FROM consul_services"), Statement("DELETE FROM consul_checks")])
-            if service != nil { try await host.register(Self.web) } else { await host.registry.reconcileRows() }
+            try await host.register(Self.web)
             #expect(try host.checks().map { $0[0] } == (wasEnded ? [] : [ServiceRegistry.maintenance(of: service)]) + ["old"])
             #expect(try ServiceJournal(AgentFile(path)).load().count == (wasEnded ? 1 : 2))
+        }
+    }
+
+    @Test("row order: a host without services keeps its drain only with its row", arguments: [true, false])
+    func emptyHost(wasEnded: Bool) async throws {
+        try await withDefinitions { path in
+            let first = try RegisteredHost(path: path)
+            try await first.registry.setMaintenance(of: nil, true, reason: "")
+            if wasEnded { _ = try first.tables.transact([Statement("DELETE FROM consul_checks")]) }
+            let host = try RegisteredHost(path: path, tables: first.tables)
+            await host.registry.prepare()
+            await host.registry.reconcileRows()
+            #expect(try host.checks().map { $0[0] } == (wasEnded ? [] : ["_node_maintenance"]))
         }
     }
 

@@ -20,19 +20,20 @@ extension ServiceRegistry {
         if isOn { drainedIDs.insert(id ?? "") } else { drainedIDs.remove(id ?? "") }
     }
 
-    /// Keeps each copy from before the start unless the service has outlived its maintenance row. Call after `reconcileRows`.
+    /// Keeps each copy from before the start if its row exists, or has vanished together with the services. Call after `reconcileRows`.
     func confirmMaintenance() async {
         guard !isEnding, backend.availability.current.isCurrent else { return }
         let query = """
-            SELECT EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND ?2 IN ('', id))
+            SELECT (?4 OR EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND ?2 IN ('', id)))
                 AND NOT EXISTS (SELECT 1 FROM consul_checks WHERE node = ?1 AND id = ?3)
             """
         for id in maintenanceReasons.keys.sorted() where !drainedIDs.contains(id) {
             await enter(id)
             defer { leave(id) }
             guard maintenanceReasons[id] != nil, !drainedIDs.contains(id) else { continue }
+            let check = Self.maintenance(of: id.isEmpty ? nil : id)
+            let values: [Value] = [.text(rows.host), .text(id), .text(check), .integer(services.isEmpty ? 1 : 0)]
             // After a failure, the next round tries again.
-            let values: [Value] = [.text(rows.host), .text(id), .text(Self.maintenance(of: id.isEmpty ? nil : id))]
             guard let found = try? await select(query, values) else { continue }
             if found.first?[0] != .integer(1), id.isEmpty || services[id] != nil {
                 drainedIDs.insert(id)
@@ -40,6 +41,13 @@ extension ServiceRegistry {
                 maintenanceReasons[id] = nil
             }
         }
+    }
+
+    /// Call before a service is registered again, and without its lock. If its rows were deleted, it would otherwise return undrained.
+    func restoreIfDrained(_ id: String) async {
+        guard services[id] != nil, maintenanceReasons[id] != nil || maintenanceReasons[""] != nil else { return }
+        let row = try? await select("SELECT 1 FROM consul_services WHERE node = ? AND id = ?", [.text(rows.host), .text(id)])
+        if row?.isEmpty == true { await reconcileRows(keepingStrays: true) }
     }
 
     static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? "_node_maintenance" }

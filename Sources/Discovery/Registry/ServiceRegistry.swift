@@ -183,6 +183,7 @@ public actor ServiceRegistry {
     ) async throws(RegistryError) {
         for check in service.checks { try validate(check, for: registrar) }
         await open()
+        await restoreIfDrained(service.id)
         await enter(service.id)
         defer { leave(service.id) }
         guard services[service.id] != nil || services.count < Limits.services else {
@@ -319,7 +320,6 @@ public actor ServiceRegistry {
         var changed = change.replaced.map(rows.deletion(ofCheck:))
         if let service = change.service {
             if markedServices.contains(service.id) { changed.append(rows.deletion(ofCheck: Self.unregistered + service.id)) }
-            if drainedIDs.contains(service.id), let drain = restoredMaintenance(of: service.id) { changed.append(drain) }
             // A service that has never had details needs no lookup of them.
             let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
             changed.append(rows.put(service).with(hasDetails ? service.details : nil))

@@ -71,10 +71,10 @@ public final class ServiceCatalogue: Sendable {
     /// The first index of blocking queries in a process; changes count up from it.
     ///
     /// It is the time in microseconds, so a restart raises all indexes, and two agents practically never report the same index for
-    /// different states. The random part separates agents that start in the same millisecond.
+    /// different states. The random part separates agents that start together. It is less than a restart takes.
     ///
     /// - Parameter now: milliseconds since 1970.
-    package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 900 }
+    package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 100_000 }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
     package var isServing: Bool { isLoaded && availability.hasSynced }

@@ -67,7 +67,7 @@ struct KeyValueMirrorTests {
         #expect(contents(mirror, "a") == ["a/1=3", "a/2=1"])
         // A key may have been deleted while the agent was down.
         let last = try #require(mirror.listing(of: prefix(""))).index
-        #expect(loaded(now: 2).wait(for: key("a/1"), beyond: last) {} == nil)
+        #expect(loaded(now: 1_000).wait(for: key("a/1"), beyond: last) {} == nil)
     }
 
     @Test("keys: nothing is served while loading, a change beats the row that is read, and unchanged keys keep their indexes")

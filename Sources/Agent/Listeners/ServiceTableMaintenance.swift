@@ -27,6 +27,8 @@ enum ServiceTableMaintenance {
         }
         await context.registry.show(by: feed)
         return Task {
+            let unsubscribe = BarrierAnchor.subscribe(at: discovery)
+            defer { unsubscribe() }
             let areThere = areThere ? true : await provideTables(node, log, isFirst: !areWanted)
             await withTaskGroup(of: Void.self) { group in
                 if !areThere { group.addTask { await provideTablesLater(node, log) } }

@@ -56,17 +56,20 @@ enum ConsulRoute: Hashable, Sendable {
 
     /// - Parameter path: decoded.
     static func match(_ path: String) -> Match {
-        if path.contains("//") {
+        // Comparing characters instead of bytes would take a third of a request's time.
+        let (bytes, slash) = (Array(path.utf8), UInt8(ascii: "/"))
+        if zip(bytes, bytes.dropFirst()).contains(where: { $0 == slash && $1 == slash }), path.contains("//") {
             var clean = path
             while clean.contains("//") { clean = clean.replacing("//", with: "/") }
             return .moved(to: clean)
         }
-        guard path.hasPrefix("/v1/") else { return .unknown }
-        let rest = path.dropFirst(4)
-        if let route = plain[String(rest)] { return .route(route) }
+        guard bytes.starts(with: "/v1/".utf8) else { return .unknown }
+        let rest = bytes.dropFirst(4)
+        if let route = plain[String(decoding: rest, as: UTF8.self)] { return .route(route) }
         for (prefix, route) in named {
-            if rest.hasPrefix(prefix) { return .route(route(String(rest.dropFirst(prefix.count)))) }
-            if rest == prefix.dropLast() { return .moved(to: path + "/") }
+            let count = prefix.utf8.count
+            if rest.starts(with: prefix.utf8) { return .route(route(String(decoding: rest.dropFirst(count), as: UTF8.self))) }
+            if rest.count == count - 1, prefix.utf8.starts(with: rest) { return .moved(to: path + "/") }
         }
         return .unknown
     }

@@ -46,7 +46,7 @@ import Testing
         #expect(seen.withLock { $0 } == [Array(repeating: .critical, count: count), []] && catalogue.version == 2)
     }
 
-    @Test("updates: a result that arrives before its check fails only its own service (ID)", arguments: ["service:x", "disk"])
+    @Test("updates: a result that overtakes its check finds its service by a default ID (ID)", arguments: ["service:x", "disk"])
     func partialCheck(id: String) {
         let catalogue = ServiceCatalogue(now: 1)
         var update = CatalogueUpdate()

@@ -71,7 +71,7 @@ public final class ServiceCatalogue: Sendable {
     /// The first index of blocking queries in a process; changes count up from it.
     ///
     /// It is the time in microseconds, so a restart raises all indexes, and two agents practically never report the same index for
-    /// different states. The random part separates agents that start together. It is less than a restart takes.
+    /// different states. The random part, under 100 ms, separates agents that start together. A restart takes longer.
     ///
     /// - Parameter now: milliseconds since 1970.
     package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 100_000 }

@@ -20,9 +20,10 @@ extension ServiceRegistry {
         if isOn { drainedIDs.insert(id ?? "") } else { drainedIDs.remove(id ?? "") }
     }
 
-    /// Keeps each copy from before the start if its row exists, or has vanished together with the services. Call after `reconcileRows`.
+    /// Confirms or drops the copies that an earlier process left in the journal. Call after `reconcileRows`.
     func confirmMaintenance() async {
         guard !isEnding, backend.availability.current.isCurrent else { return }
+        // The mode has ended if its row is gone, unless the services' rows are gone too, as after a prune. `?4`: the host has no services.
         let query = """
             SELECT (?4 OR EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND ?2 IN ('', id)))
                 AND NOT EXISTS (SELECT 1 FROM consul_checks WHERE node = ?1 AND id = ?3)

@@ -126,7 +126,7 @@ public actor ServiceRegistry {
     private(set) var busy: [String: [CheckedContinuation<Void, Never>]] = [:]
     /// Why each service was put into maintenance mode. The host's reason is under the empty ID.
     var maintenanceReasons: [String: String] = [:]
-    /// Those of these IDs whose maintenance mode this process has turned on or confirmed.
+    /// The keys of `maintenanceReasons` whose mode this process has turned on or confirmed.
     var drainedIDs: Set<String> = []
     /// In milliseconds since 1970. Rows with an earlier time were written by another process.
     let startedAt: Int64
@@ -189,7 +189,7 @@ public actor ServiceRegistry {
         guard services[service.id] != nil || services.count < Limits.services else {
             throw RegistryError("more than \(Limits.services) services are registered here")
         }
-        // Swift takes such IDs for equal, and SQLite does not.
+        // IDs that differ only in Unicode normalization are one key in a Swift dictionary, but two rows in SQLite.
         guard services[service.id]?.id.utf8.elementsEqual(service.id.utf8) != false else {
             throw RegistryError("a service with this ID in another Unicode normalization form is registered here: use that form")
         }
@@ -315,7 +315,7 @@ public actor ServiceRegistry {
         }
     }
 
-    /// They share one transaction, or another host could see the service without its old checks and before it has the new ones.
+    /// The rows of a change. They share one transaction, so that no host sees a service between its old and its new checks.
     private func rows(of change: Change) -> [ServiceRowChange] {
         var changed = change.replaced.map(rows.deletion(ofCheck:))
         if let service = change.service {

@@ -147,6 +147,13 @@ import Testing
         #expect(joining.at(3) == .doubted(.restart))
     }
 
+    @Test("standings: a member that the previous run saw absent needs evidence, even before this node has caught up")
+    func rememberedAbsence() {
+        let view = View(.down)
+        view.facts.isWatching = false
+        #expect(view.at(1, .alive, .missing) == .failed && view.at(2, nil, .pending) == .failed && view.at(3, nil, .sound) == .trusted)
+    }
+
     @Test("standings: this host is unknown until its checks are verified, and serves unstored results itself")
     func ownHost() {
         let view = View()

@@ -94,7 +94,8 @@ struct StandingTracker {
             Self.describe(&entry, by: row)
             if old?.state != row.state { entry.host.since = now }
             if old?.state.isPresent != row.state.isPresent || row.state == .left && old?.state != .left {
-                entry.wait = row.state.isPresent && !facts.isWatching ? nil : wait(for: .restart, after: entry.host.standing, now: now)
+                let isFirstSight = old == nil && row.state.isPresent && !facts.isWatching
+                entry.wait = isFirstSight ? nil : wait(for: .restart, after: entry.host.standing, now: now)
             }
             entries[actor] = entry
             if entry.host != old { changes[actor] = entry.host }

@@ -103,6 +103,27 @@ import Testing
         #expect(!reader.isPausing)
     }
 
+    @Test("withholding: a resumed table that has collected a tombstone accepts a fix whose row is still in its queue")
+    func fixOfQueuedRow() throws {
+        let harness = StoreHarness("withholding-fix-queued")
+        let (writer, reader) = (
+            try harness.store(1, schema: Self.all, retention: .seconds(600)),
+            try harness.store(2, schema: Self.all, retention: .seconds(600))
+        )
+        reader.take(try writer.run("INSERT INTO x VALUES (9, 9)").chunks + writer.run("DELETE FROM x").chunks)
+        harness.clock.nanoseconds += 1_000_000_000_000
+        for task in [MaintenanceTask.clocks, .tombstones] { while try reader.maintain(task) {} }
+        reader.take(try writer.pause("x", host: "writer").chunks)
+        try reader.finishUpkeep()
+        reader.take(try writer.run("INSERT INTO x VALUES (1, 'poison'), (2, 'poison')").chunks)
+        try writer.run("UPDATE x SET v = 'fixed'")
+        try writer.run("UPDATE x SET v = 'later' WHERE id = 2")
+        try sync(reader, from: writer)
+        try unblock(reader, writer, harness, isPaused: true)
+        #expect(try sync(reader, from: writer).isEmpty)
+        #expect(try reader.text("SELECT v FROM x") == ["fixed", "later"])
+    }
+
     @Test("withholding: it ends when the deferred version is a quarter of the retention old (seconds)", arguments: [14, 16])
     func overdue(seconds: Int64) throws {
         let harness = StoreHarness("withholding-overdue-\(seconds)")

@@ -6,8 +6,9 @@ extension Symptom {
     static let refusalDelay = Duration.seconds(5)
 
     private static let expiredTombstone =
-        "that host changed a row whose tombstone has expired here, probably after being offline too long. Stop it, restore "
-        + "it from a backup of another host (`patina restore --self-actor-id`), and repeat the writes that only it had"
+        "that host changed a row that is not here. Either its insert has not arrived yet, or its tombstone has expired while that host was "
+        + "offline too long. If this lasts although all hosts are up and in sync, stop that host, restore it from a backup of another "
+        + "one (`patina restore --self-actor-id`), and repeat the writes that only it had"
 
     /// A deferred transaction fits the schema by now, and the store refuses it.
     static func outdatedWrite(of writer: ActorID, age: Duration) -> Symptom? {

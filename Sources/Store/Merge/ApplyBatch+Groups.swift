@@ -9,9 +9,7 @@ extension ApplyBatch {
         throws(StoreError)
     {
         let isResuming = replica.pauses.isResuming
-        guard !isResuming || replica.pauses.areRefusedVersionsHere(replica.ledger), !replica.ledger.hasApplied(group.required) else {
-            return
-        }
+        guard !isResuming || areAwaitedVersionsHere, !replica.ledger.hasApplied(group.required) else { return }
         let places = try merger.places()
         for place in replica.options.forgetsDeletions ? places : places.reversed() {
             let actor = replica.sites.actors[place.site]
@@ -24,6 +22,13 @@ extension ApplyBatch {
             case .refused: group.required.remove(place.version...place.version, of: actor)
             }
         }
+    }
+
+    /// A version that this batch has refused for lack of a row counts as here, because the row may be in the queue.
+    private var areAwaitedVersionsHere: Bool {
+        var arrived = VersionSets()
+        for chunk in refused where chunk.cause == .forgottenDeletion { arrived.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
+        return replica.pauses.areRefusedVersionsHere(replica.ledger, besides: arrived)
     }
 
     /// With a tombstone retention, a group stops waiting for deferred versions once one of them is a quarter of it old. Deletions that were
@@ -52,7 +57,9 @@ extension ApplyBatch {
                 // The table's resumption waits for this version. Sync does not request a refused one before that, but with a tombstone
                 // retention, `waiveOverdue` has to see it again.
                 if replica.options.forgetsDeletions {
-                    replica.pauses.noteRefused(chunk.id, of: table, actorLimit: replica.options.limits.members)
+                    for held in replica.pauses.heldTables(of: chunk) {
+                        replica.pauses.noteRefused(chunk.id, of: held, actorLimit: replica.options.limits.members)
+                    }
                 } else {
                     paused.append(RefusedChunk(id: chunk.id, reason: DeferralReason.pausedTable(table).description, cause: .deferralLimit))
                 }

@@ -93,8 +93,10 @@ struct PauseState {
     }
 
     /// Whether nothing that was refused for a resumed table is still missing.
-    func areRefusedVersionsHere(_ ledger: VersionLedger) -> Bool {
-        resumed.allSatisfy { refused[$0]?.allSatisfy { Self.areHere($0.value, ledger[$0.key]) } ?? true }
+    func areRefusedVersionsHere(_ ledger: VersionLedger, besides arrived: VersionSets) -> Bool {
+        resumed.allSatisfy { table in
+            refused[table]?.allSatisfy { Self.areHere($0.value.subtracting(arrived[$0.key] ?? IntervalSet()), ledger[$0.key]) } ?? true
+        }
     }
 
     /// Whether the versions are merged, or deferred with all their chunks.

@@ -59,6 +59,8 @@ def test_lifecycle(workspace: Workspace) -> None:
     check_equal(ash.consul("PUT", "agent/force-leave/elm?prune"), 200, "force-leave before the failure is detected")
     wait_until(lambda: "elm" not in birch.states() and birch.states().get("cedar") == "down", TIMEOUT, "elm is forgotten", 0.3)
     check_equal(birch.instances("web"), ["birch", "cedar"], "the catalog")
+    # A removal expects a confirmation from every host that is only suspected.
+    wait_until(lambda: all(host.states().get("spot", "down") == "down" for host in (ash, birch)), TIMEOUT, "spot is down", 0.3)
 
     birch.terminate()
     birch.start()

@@ -89,7 +89,10 @@ extension Subscriptions {
         if changed.changesSchema, evaluator.schema.table(named: client.table) == nil {
             return end(client, "the table was dropped", code: .noSuchTable)
         }
-        if changed.missesRows(of: client.table) { return end(client, "too many rows changed to list them: read the table again") }
+        if changed.missesRows(of: client.table) {
+            let cause = changed.changesSchema ? "the schema has changed" : "too many rows changed to list them"
+            return end(client, "\(cause): read the table again")
+        }
         if let sink = client.rowSink {
             // A commit that changes the schema does not record its rows.
             if changed.changesSchema, client.batchSink == nil { return end(client, "the schema has changed: read the table again") }

@@ -26,9 +26,13 @@ struct SharedSchemaDriver {
 
     /// See `Store.seedSharedSchema`.
     func seed(_ files: [SchemaFile]) throws(StoreError) -> SchemaReport {
-        var report = try store.applySchema(files)
+        let seed = try store.schemaSeed(in: files)
+        // Built-in tables, and the columns that files add to them, follow the rules of schema files in any case.
+        let builtIn = seed?.plainFiles.filter { $0.tableNames.contains { options.builtIn.entry(named: $0) != nil } }
+        var report = try store.applySchema(builtIn ?? files)
         guard !store.isSchemaShared else { return report }
-        let outcome = try changeSchema { runner throws(StoreError) in try runner.seed() }
+        let tables = seed?.schema.tables.filter { options.builtIn.entry(named: $0.name) == nil } ?? []
+        let outcome = try changeSchema { runner throws(StoreError) in try runner.seed() + runner.seed(tables) }
         (report.notes, report.undeclaredTables) = (report.notes + outcome.results.flatMap(\.notices), [])
         guard let version = outcome.version else { return report }
         var adoption = report.adoption ?? AdoptedRows(versions: version...version, chunks: [])
@@ -52,8 +56,8 @@ struct SharedSchemaDriver {
             let revision = replica.schemaRevision
             // A statement that fails may change the schema too, by its rollback.
             defer { if revision != replica.schemaRevision { context.isVisibleSchemaStale = true } }
+            willRun()
             if DDLRunner.isDDL(statement) {
-                willRun()
                 let start = store.statementRunner.now()
                 var result = StatementResult(rowsAffected: 0, duration: .zero)
                 result.notices = try runner.run(statement)
@@ -61,13 +65,17 @@ struct SharedSchemaDriver {
                 results.append(result)
                 continue
             }
-            if context.isVisibleSchemaStale, context.visible != nil, let rights = context.bearer?.rights {
+            let notices = try runner.prepare(for: statement)
+            if context.isVisibleSchemaStale || revision != replica.schemaRevision, context.visible != nil,
+                let rights = context.bearer?.rights
+            {
                 let version = try connection.integer("PRAGMA schema_version")
                 context.visible = try replica.visibleSchemas.schema(for: rights, of: connection, version: version)
                 try store.statementRunner.forgetLastStatement()
             }
             context.isVisibleSchemaStale = false
-            results += try store.statementRunner.run([statement], willRun, &returned)
+            results += try store.statementRunner.run([statement], {}, &returned)
+            if !notices.isEmpty, let last = results.indices.last { results[last].notices += notices }
             try runner.noticeRollback()
         }
         return results
@@ -112,14 +120,16 @@ struct SharedSchemaDriver {
         let (expiry, jobs) = (DropExpiry(replica: replica, declarations: declarations), try restorer.jobs())
         let (archives, tables, pruning) = (try expiry.archives(besides: jobs), expiry.tables, try expiry.historyPruning())
         let job = jobs.first { restorer.isReady($0, declarations) }
-        guard job != nil || !archives.isEmpty || !tables.isEmpty || !pruning.isEmpty else { return [] }
+        // Release 0.5.0 kept the records of purged tables, and a concurrent change can add more.
+        let purges = !tables.isEmpty || replica.shared.refusal == nil && !declarations.obsoleteRecords.isEmpty
+        guard job != nil || !archives.isEmpty || purges || !pruning.isEmpty else { return [] }
         let outcome = try changeSchema { runner throws(StoreError) in
             if let job {
                 try restorer.step(job, rows: ColumnRestorer.stepRows)
             } else if !archives.isEmpty {
                 for entry in archives { try ColumnArchive(connection).discard(entry) }
                 replica.schemaWork.mayHaveCleanup = true
-            } else if !tables.isEmpty {
+            } else if purges {
                 try runner.purge(tables)
             } else {
                 try runner.write(pruning)

@@ -28,6 +28,7 @@ extension Store {
     package func schemaInForce() throws(StoreError) -> DeclaredSchema { try describer().inForce().schema }
 
     /// Like `schemaInForce`, but with the tables in the order in which this node created them. Tables that it does not replicate are last.
+    /// A table whose rebuild the open transaction has postponed already has its new definition, because every statement would see that.
     package func schemaInCreationOrder() throws(StoreError) -> DeclaredSchema { try describer().inCreationOrder() }
 
     /// A hash of the visible replicated tables without the built-in ones, and 0 if there are none. It is equal on two nodes with the same
@@ -44,7 +45,13 @@ extension Store {
 
     package func schemaHistory() throws(StoreError) -> SchemaHistory { try describer().history() }
 
-    /// Applies the files as `applySchema` does, declares all replicated tables, and makes the cluster's schema shared. The report's
+    /// The files as a seed, if only `seedSharedSchema` can create their tables, and this database has none of its own yet.
+    package func schemaSeed(in files: [SchemaFile]) throws(StoreError) -> SchemaSeed? {
+        guard options.sharedSchema.isEnabled, !files.isEmpty, !isSchemaShared, try schemaHash() == 0 else { return nil }
+        return try SchemaSeed(files, allowsLocalConstraints: options.sharedSchema.allowsLocalConstraints)
+    }
+
+    /// Creates the tables of the files, declares all replicated tables, and makes the cluster's schema shared. The report's
     /// `adoption` includes the version with the declarations. If the schema is shared already, it only reports differences.
     package func seedSharedSchema(_ files: [SchemaFile] = []) throws(StoreError) -> SchemaReport {
         try sharedSchema.seed(files)

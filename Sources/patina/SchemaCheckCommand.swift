@@ -15,6 +15,8 @@ struct SchemaCheckCommand: ParsableCommand {
             For each accepted table, it explains how the table behaves under concurrent writes. For each error, it prints the file, line \
             and reason, and a definition that would be accepted. See docs/guides/schema-files.md.
 
+            With --shared, or if the configuration has db.schema = "shared", it applies the rules of the shared schema, which accept more.
+
             Exit codes: 0 everything is accepted; 1 there is an error, or a file cannot be read.
             """)
 
@@ -28,19 +30,24 @@ struct SchemaCheckCommand: ParsableCommand {
     @Flag(help: "Print the corrected files, and any remaining errors on standard error.")
     var rewrite = false
 
+    @Flag(help: "Apply the rules of the shared schema.")
+    var shared = false
+
     func validate() throws {
         guard format.isChosen, rewrite else { return }
         throw ValidationError("--\(format.json ? "json" : "csv") already includes the rewritten statements; omit --rewrite.")
     }
 
     func run() throws {
-        let check: SchemaCheck
+        let (check, files): (SchemaCheck, [SchemaFile])
+        let isShared = shared || (try? global.configuration().database.isSchemaShared) == true
         do {
             let paths = try paths.isEmpty ? global.configuration().database.schemaPaths : paths
             guard !paths.isEmpty else {
                 throw Failure("no schema files: pass them as arguments, or set db.schema_paths in the configuration")
             }
-            check = try SchemaCheck(try SchemaFiles.load(paths))
+            files = try SchemaFiles.load(paths)
+            check = try isShared ? SchemaCheck(shared: files) : SchemaCheck(files)
         } catch let error as AgentError {
             guard case .unreadableSchema(let path, let line, let reason) = error else { throw Failure("\(error)") }
             format.print(report: report(unread: path, line: line, reason: reason).text + "\n") {}
@@ -49,12 +56,18 @@ struct SchemaCheckCommand: ParsableCommand {
         if rewrite { return try printRewritten(check) }
         format.print(report: report(check).text + "\n") { printOutcome(check) }
         Output.flush()
-        if check.refusal != nil { throw ExitCode(1) }
+        guard check.refusal != nil else { return }
+        if !isShared, !format.isChosen, try SchemaSeed(files) != nil {
+            Output.line("\nThe shared schema accepts these files as they are. To check them for it, pass --shared.")
+            Output.flush()
+        }
+        throw ExitCode(1)
     }
 
     private func printOutcome(_ check: SchemaCheck) {
         for table in check.tables where table.isAccepted {
-            Output.line("\(table.file):\(table.line): table \(table.name): accepted; primary key \(table.key.joined(separator: ", "))")
+            let key = table.key.isEmpty ? "" : "; primary key \(table.key.joined(separator: ", "))"
+            Output.line("\(table.file):\(table.line): table \(table.name): accepted\(key)")
             for note in table.notes { Output.line("    \(note)") }
         }
         guard let refusal = check.refusal else { return }

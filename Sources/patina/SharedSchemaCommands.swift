@@ -46,7 +46,8 @@ struct SchemaShowCommand: ParsableCommand {
         guard !json else { return Output.line(JSONValue.members(("shared", answer["shared"] ?? .null), ("tables", .array(tables))).text) }
         for (index, table) in tables.enumerated() {
             if index > 0 { Output.line("") }
-            printStatements(table.strings("statements"))
+            // An agent of an older release has only the plain ones.
+            printStatements(table.strings(table["annotated_statements"] == nil ? "statements" : "annotated_statements"))
         }
     }
 }

@@ -65,7 +65,11 @@ struct SimNew: ParsableCommand {
         let name = (file.split(separator: "/").last ?? "").split(separator: ".").first.map(String.init) ?? "scenario"
         do {
             let schema = try SchemaFiles.load(paths)
-            guard try !SchemaProbe(schema).tables.isEmpty else { throw Failure("the schema files define no table", code: 2) }
+            let probe = try SchemaProbe(schema, acceptsSeed: true)
+            guard !probe.tables.isEmpty else { throw Failure("the schema files define no table", code: 2) }
+            if probe.isSeed {
+                Output.error("note: these tables need db.schema = \"shared\"; `patina schema check` says what schema files would need")
+            }
             try PathValidation.prepare(file: file)
             let folder = FileAccess.resolve(".", besides: file)
             let related = schema.map { SchemaFile(path: Self.path(to: $0.path, from: folder), text: $0.text) }

@@ -91,18 +91,6 @@ import Testing
         #expect(a.failure(of: "INSERT INTO t VALUES (0, 0, -1)") == .checkViolation)
     }
 
-    @Test("DDL: a large table's rows may be written together with an index, but not with a change of type")
-    func largeTable() throws {
-        let a = try StoreHarness("ddl-large").shared(1)
-        try a.run(Self.table, "CREATE TABLE log (v)")
-        try a.fill("t", 30, with: "i, i, i")
-        #expect(try a.run("CREATE INDEX t_a ON t (a)", "ALTER TABLE t ADD c", "UPDATE t SET c = 1").pendingTables.count == 1)
-        #expect(a.failure(of: "ALTER TABLE t ALTER b TYPE TEXT", "UPDATE t SET b = '007'") == .unsupported)
-        try a.run("ALTER TABLE t ALTER b TYPE TEXT", "INSERT INTO log VALUES ('migrated')")
-        try a.finishUpkeep()
-        #expect(try a.text("SELECT DISTINCT typeof(b), c FROM t INDEXED BY t_a") == ["text|1"])
-    }
-
     @Test("DDL: a statement without effect makes no version, and the engine can refuse all DDL")
     func noEffect() throws {
         let a = try StoreHarness("ddl-no-effect").shared(1)

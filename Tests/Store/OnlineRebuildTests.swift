@@ -67,12 +67,17 @@ struct OnlineRebuildTests {
         "a sorted index has the entries that SQLite would give it",
         arguments: ["('a')", "(('a') COLLATE NOCASE, 'x' || b)", "(b COLLATE RTRIM DESC, c DESC)", "(c, +b) WHERE b > 3", "(date(a))"])
     func sortedEntries(terms: String) throws {
-        let store = try StoreHarness("sorted-\(terms)").declaredStore(smallRows: 16)
-        try store.run("CREATE TABLE t (\(Self.keys[0])", Self.rows(1...70))
+        // The issuing node has no rows, because it would refuse an index that one of them does not fit.
+        let harness = StoreHarness("sorted-\(terms)")
+        let (store, issuer) = (try harness.declaredStore(1, smallRows: 16), try harness.declaredStore(2))
+        try issuer.run("CREATE TABLE t (\(Self.keys[0])")
+        try store.pull(from: issuer)
+        try store.run(Self.rows(1...70))
         for (row, value) in ["9e999", "-0.0", "9007199254740993", "x'00'", "'k '", "'k'", "'now'", "char(107, 0, 1)"].enumerated() {
             try store.run("UPDATE t SET a = \(value), b = \(value), c = \(value) WHERE id % 30 = \(row)")
         }
-        try store.run("CREATE INDEX new ON t \(terms)")
+        try issuer.run("CREATE INDEX new ON t \(terms)")
+        try store.pull(from: issuer)
         try store.finishUpkeep()
         #expect(try store.text("PRAGMA integrity_check") == ["ok"])
         try store.run("DELETE FROM t WHERE id > 0")

@@ -46,7 +46,7 @@ def test_from_schema(workspace: Workspace) -> None:
     check_equal(file.read_text(), enabled, "the file after a refusal")
     patina(workspace, "sim", "new", "--out", file, "--force")
     check("bookings" in patina(workspace, "sim", "new", "--example", "none", expect=2).stderr, "the examples are not listed")
-    (workspace.directory / "bad.sql").write_text("CREATE TABLE t (a);")
+    (workspace.directory / "bad.sql").write_text("CREATE TABLE t (a, a);")
     check("--example likes" in patina(workspace, "sim", "new", "likes", expect=2).stderr, "no advice for an example's name")
     check("patina schema check bad.sql" in patina(workspace, "sim", "new", "bad.sql", expect=2).stderr, "no advice for a bad schema")
 

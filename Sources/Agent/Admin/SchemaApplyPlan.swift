@@ -10,6 +10,9 @@ struct SchemaApplyPlan {
     /// The names of the files' foreign keys that the plan leaves out, because this host would refuse them.
     private(set) var ignoredForeignKeys: [String] = []
 
+    /// The annotation in which the PostgreSQL port keeps a column's type.
+    private static let postgresType = "pg.type"
+
     init(from state: SchemaState, to files: [SchemaFile]) throws(StoreError) {
         let current = state.schema
         var wanted = try DeclaredSchema(files: files)
@@ -28,7 +31,12 @@ struct SchemaApplyPlan {
                     destructive.append("drop the column \(table.name).\(column.name)")
                     continue
                 }
-                if new.affinity(of: kept) != table.affinity(of: column) { destructive.append("convert \(table.name).\(column.name)") }
+                let types = (column.annotations[key: Self.postgresType], kept.annotations[key: Self.postgresType])
+                if new.affinity(of: kept) != table.affinity(of: column) {
+                    destructive.append("convert \(table.name).\(column.name)")
+                } else if let old = types.0, let type = types.1, old != type {
+                    destructive.append("read \(table.name).\(column.name) as \(type) instead of \(old), without converting its values")
+                }
             }
         }
     }

@@ -76,7 +76,9 @@ package enum SchemaRequest: Sendable {
         case .show:
             let state = try await node.schemaState()
             let tables = state.schema.visibleTables.sorted { folded($0.name) < folded($1.name) }.map { table -> JSONValue in
-                .members(("name", .string(table.name)), ("statements", .strings(table.createStatements(in: state.schema))))
+                .members(
+                    ("name", .string(table.name)), ("statements", .strings(table.createStatements(in: state.schema))),
+                    ("annotated_statements", .strings(table.createStatements(in: state.schema, annotated: true))))
             }
             return .members(("shared", .boolean(state.status.isShared)), ("tables", .array(tables)))
         case .status(let findsViolations):

@@ -1,5 +1,6 @@
 import PatinaIO
 import PatinaProtocol
+import PatinaStore
 import PatinaTOML
 
 /// The name, files and addresses of one agent in a development cluster.
@@ -84,12 +85,20 @@ struct DevelopmentLayout: Sendable {
             } ?? "\(root)/schema.sql"
         if schema == nil, !Files.exists(schemaPath) { try write(Self.exampleSchema, to: schemaPath) }
 
-        let ca = try makeCA()
+        let (ca, isShared) = (try makeCA(), sharesSchema(schemaPath))
         for node in nodes {
             try Self.makeDirectory(node.directory)
             try makeCertificates(of: node, ca)
-            try write(configurationText(for: node, schema: schemaPath), to: node.configuration)
+            try write(configurationText(for: node, schema: schemaPath, isShared: isShared), to: node.configuration)
         }
+    }
+
+    /// A new cluster has a shared schema if its files need one. The databases of an earlier run keep their mode.
+    private func sharesSchema(_ path: String) -> Bool {
+        if let first = nodes.first, Files.exists(first.database), let earlier = try? AgentConfiguration.load(file: first.configuration) {
+            return earlier.database.isSchemaShared
+        }
+        return (try? SchemaSeed(SchemaFiles.load([path]))) != nil
     }
 
     /// Generates the cluster's CA, unless an earlier run left one.
@@ -113,12 +122,12 @@ struct DevelopmentLayout: Sendable {
             key: "\(folder)/\(Certificates.clientKeyFile)", force: true)
     }
 
-    private func configurationText(for node: DevelopmentNode, schema: String) -> String {
+    private func configurationText(for node: DevelopmentNode, schema: String, isShared: Bool) -> String {
         let bootstrap = nodes.filter { $0 != node }.prefix(3).map { TOMLText.quote($0.gossip.description) }.joined(separator: ", ")
         return """
             [db]
             path = \(TOMLText.quote(node.database))
-            schema_paths = [\(TOMLText.quote(schema))]
+            schema_paths = [\(TOMLText.quote(schema))]\(isShared ? "\nschema = \"shared\"\nconstraints = \"local\"" : "")
 
             [api]
             bind_addr = \(TOMLText.quote(node.api.description))

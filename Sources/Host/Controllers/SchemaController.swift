@@ -18,12 +18,15 @@ package final class SchemaController: Controller {
     /// The node had never synced when it started.
     private var isNewHost: Bool?
     private var hasAppliedFiles: Bool
+    /// The files are a `SchemaSeed`, so their tables do not exist until the schema is seeded.
+    private var areFilesSeed = false
     private var isWorking = false
     private var retryAt: Instant?
     private var refusal: String?
     private var loggedFailures: [SharedSchemaStatus.PendingTable] = []
     /// Why the files could not be applied, or the schema could not be seeded.
     private var failure: Symptom?
+    private var seedWaitsSince = Instant.zero
 
     /// - Parameter hasAppliedFiles: false if the schema files were left until the node knows that its cluster has no shared schema.
     init(isEnabled: Bool, hasAppliedFiles: Bool) { (self.isEnabled, self.hasAppliedFiles) = (isEnabled, hasAppliedFiles) }
@@ -32,7 +35,7 @@ package final class SchemaController: Controller {
     var delaysReadiness: Bool {
         guard isEnabled else { return false }
         guard let summary, !isWorking else { return true }
-        return summary.isShared ? isNewHost == true && summary.isChanging : !hasAppliedFiles
+        return summary.isShared ? isNewHost == true && summary.isChanging : !hasAppliedFiles || areFilesSeed
     }
 
     // MARK: Inputs
@@ -45,7 +48,7 @@ package final class SchemaController: Controller {
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
-        case .schemaFilesApplied: (hasAppliedFiles, failure) = (true, nil)
+        case .schemaFilesApplied: (hasAppliedFiles, areFilesSeed, failure) = (true, false, nil)
         case .membersChanged, .review: if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
         // At once, so that a client that has seen the node ready can change the schema.
         case .readinessChanged, .timer:
@@ -96,15 +99,18 @@ package final class SchemaController: Controller {
     /// Seeds the schema from this node's tables, or else applies the schema files. The store does neither if the schema has become shared.
     private func work(seeds: Bool, in context: any ControllerContext) {
         isWorking = true
-        context.write(.schema) { [files = context.settings.schema] store, versions throws(StoreError) -> [String]? in
-            guard !store.isSchemaShared, seeds || !files.isEmpty else { return nil }
-            let report = try seeds ? store.seedSharedSchema() : store.applySchema(files, allowDestructive: false)
+        let (files, seed) = (context.settings.schema, areFilesSeed ? context.settings.schema : [])
+        context.write(.schema) { store, versions throws(StoreError) -> (notes: [String]?, isSeed: Bool) in
+            guard !store.isSchemaShared, seeds || !files.isEmpty else { return (nil, false) }
+            if !seeds, try store.schemaSeed(in: files) != nil { return (nil, true) }
+            let report = try seeds ? store.seedSharedSchema(seed) : store.applySchema(files, allowDestructive: false)
             versions.adoption = report.adoption
-            return report.notes
+            return (report.notes, false)
         } then: { [self] result, context in
             (isWorking, hasAppliedFiles, failure) = (false, true, nil)
             switch result {
-            case .success(let notes):
+            case .success(let (notes, isSeed)):
+                if isSeed { (areFilesSeed, seedWaitsSince) = (true, context.now) }
                 if seeds, notes != nil { context.log(.notice, "the cluster's schema is now shared, and schema files no longer change it") }
                 for note in notes ?? [] { context.log(.warning, note) }
             case .failure(.closed): return
@@ -136,6 +142,15 @@ package final class SchemaController: Controller {
         if summary.isShared, !isEnabled {
             let text = "the cluster's schema is shared, so this host ignores its schema files, and no host accepts DDL: set db.schema = "
             symptoms.append(Symptom(.unapplied, text + "\"shared\" here and restart the agent", about: "schema mode"))
+        }
+        if areFilesSeed, !summary.isShared, let refusal, context.now - seedWaitsSince >= Self.retryDelay {
+            symptoms.append(
+                Symptom(.unapplied, "this host's schema files need the shared schema, and cannot seed it: \(refusal)", about: "seed"))
+        }
+        if summary.isNearLimit {
+            let text =
+                "the shared schema has reached \(SchemaSummary.warnedPercent) % of its size limit, beyond which only drops are accepted: "
+            symptoms.append(Symptom(.other, text + "drop the tables that you no longer need", about: "schema size"))
         }
         if let first = summary.undeclared.first, !summary.isChanging {
             let more = summary.undeclared.count > 1 ? " and \(summary.undeclared.count - 1) more" : ""

@@ -54,9 +54,11 @@ package struct HostSettings: Sendable {
     }
 
     /// Whether the schema files must wait until the node has synced, because its cluster may have a shared schema that they must not
-    /// change. A host that already has tables is moving from files, and keeps applying them until the schema is seeded.
-    package static func postponesSchemaFiles(in store: Store, sharesSchema: Bool, joinsCluster: Bool) throws(StoreError) -> Bool {
-        guard sharesSchema, joinsCluster, !store.isSchemaShared else { return false }
-        return try store.schemaHash() == 0
+    /// change. A host that already has tables is moving from files, and keeps applying them until the schema is seeded. Files that only
+    /// the shared schema accepts always wait, until they seed it.
+    package static func postpones(_ files: [SchemaFile], in store: Store, sharesSchema: Bool, joinsCluster: Bool) throws(StoreError) -> Bool
+    {
+        guard sharesSchema, !store.isSchemaShared else { return false }
+        return try joinsCluster ? store.schemaHash() == 0 : store.schemaSeed(in: files) != nil
     }
 }

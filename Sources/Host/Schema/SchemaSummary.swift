@@ -13,6 +13,10 @@ package struct SchemaSummary: Equatable, Sendable {
     var purgedReverts: [String] = []
     /// When the retention of the oldest dropped table ends, in milliseconds since 1970.
     var firstExpiry: Int64?
+    /// The declarations take `warnedPercent` of their limit or more.
+    var isNearLimit = false
+
+    static let warnedPercent = 80
 
     /// A table is being changed. One whose change has failed does not count, because it may stay so until an operator acts.
     package var isChanging: Bool { pending.contains { $0.failure == nil } }
@@ -50,6 +54,7 @@ package struct SchemaSummaryReader: Sendable {
         guard summary.isShared else { return summary }
         let status = try store.sharedSchemaStatus()
         (summary.pending, summary.undeclared) = (status.pending, status.undeclared)
+        summary.isNearLimit = status.usedPercent >= SchemaSummary.warnedPercent
         summary.firstExpiry = status.dropped.filter { $0.column == nil }.map(\.expiresAt).min()
         let known = Set(history.map(\.id))
         if revision != store.clusterRecordRevision {

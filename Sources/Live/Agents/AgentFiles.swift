@@ -70,6 +70,7 @@ struct AgentFiles: Sendable {
     ) throws(LiveError) {
         let machine = plan.settings[node].machine
         let latest = plan.settings[node].latestWriteWins.map(TOMLText.quote).joined(separator: ", ")
+        let sharing = plan.scenario.seedsSchema ? "\nschema = \"shared\"\nconstraints = \"local\"" : ""
         let bootstrap = plan.contacts[node].map { TOMLText.quote(addresses.advertised($0).description) }.joined(separator: ", ")
         let region =
             plan.scenario.topology.region(of: node).flatMap { machine.knowsRegion ? "\nregion = " + TOMLText.quote($0.name) : nil } ?? ""
@@ -77,7 +78,7 @@ struct AgentFiles: Sendable {
             """
             [db]
             path = \(TOMLText.quote(database(node)))
-            schema_paths = [\(TOMLText.quote(folder(node) + "/schema"))]
+            schema_paths = [\(TOMLText.quote(folder(node) + "/schema"))]\(sharing)
             synchronous = \(TOMLText.quote(machine.synchronous.rawValue))
             allow_destructive_schema = \(allowDestructiveSchema)\(latest.isEmpty ? "" : "\nlatest_write_wins = [\(latest)]")
 

@@ -31,7 +31,7 @@ struct TableDump: Sendable {
         var client = AgentClient(address: address)
         client.timeout = timeout
         let columns = (table.keys + table.values).map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
-        let keys = table.keys.map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
+        let keys = (table.keys.isEmpty ? table.values : table.keys).map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
         return try await client.query("SELECT \(columns) FROM \(WorkloadTable.quote(table.name)) ORDER BY \(keys)").all().map(\.values)
     }
 }

@@ -45,6 +45,8 @@ final class SharedSessionState: Sendable {
         if let known = catalogs.withLock({ $0.last { $0.revision == schema.revision && $0.rights == rights }?.catalog }) { return known }
         let catalog = SchemaCatalog(schema.declared)
         catalogs.withLock { catalogs in
+            // Revisions grow, and a session keeps the catalog that it still uses.
+            catalogs.removeAll { $0.revision + 1 < schema.revision }
             if catalogs.count >= PostgresLimits.cachedCatalogs { catalogs.removeFirst() }
             catalogs.append(CachedCatalog(revision: schema.revision, rights: rights, catalog: catalog))
         }

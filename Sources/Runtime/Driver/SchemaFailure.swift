@@ -30,7 +30,7 @@ extension WriterThread {
         if files.isEmpty { return StartupSchemaOutcome() }
         let (sharesSchema, joinsCluster) = (configuration.store.sharedSchema.isEnabled, !configuration.bootstrap.isEmpty)
         return try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) -> StartupSchemaOutcome in
-            if try HostSettings.postponesSchemaFiles(in: store, sharesSchema: sharesSchema, joinsCluster: joinsCluster) {
+            if try HostSettings.postpones(files, in: store, sharesSchema: sharesSchema, joinsCluster: joinsCluster) {
                 return StartupSchemaOutcome(isPostponed: true)
             }
             do throws(StoreError) {
@@ -64,6 +64,11 @@ extension NodeRuntime {
         if store.isSchemaShared {
             noting(nil)
             return files.isEmpty ? SchemaReport() : try store.applySchema(files)
+        }
+        if try store.schemaSeed(in: files) != nil {
+            var report = SchemaReport()
+            report.notes = ["these files can only seed the shared schema, which uses the files that the agent read at its start"]
+            return report
         }
         do throws(StoreError) {
             let report = try store.applySchema(files, allowDestructive: allowDestructive)

@@ -10,13 +10,12 @@ extension DeclaredTable {
 
     /// - Parameter parent: looks up the table that a foreign key refers to. The key is left out if there is none.
     package func createStatements(annotated: Bool = false, parent: (String) -> DeclaredTable?) -> [String] {
-        func notes(_ annotations: [Annotation]) -> String {
-            annotated ? annotations.map { " ANNOTATE \(quotedText($0.key)) \(quotedText($0.value))" }.joined() : ""
-        }
-        var entries = columns.map { definition(of: $0) + inlineKey(on: $0) + notes($0.annotations) } + keyDefinition
+        func notes(_ annotations: [Annotation]) -> String { annotated ? annotations.clauses() : "" }
+        func innerNotes(_ annotations: [Annotation]) -> String { annotated ? annotations.clauses(indent: 8) : "" }
+        var entries = columns.map { definition(of: $0) + inlineKey(on: $0) + innerNotes($0.annotations) } + keyDefinition
         for constraint in constraints {
             guard let text = definition(of: constraint, parent: parent) else { continue }
-            entries.append("CONSTRAINT \(quotedIfNeeded(constraint.name)) \(text)" + notes(constraint.annotations))
+            entries.append("CONSTRAINT \(quotedIfNeeded(constraint.name)) \(text)" + innerNotes(constraint.annotations))
         }
         let table = "CREATE TABLE \(quotedIfNeeded(name)) (\n    \(entries.joined(separator: ",\n    "))\n)\(options)\(notes(annotations))"
         return [table] + indexes.map { createStatement(of: $0) + notes($0.annotations) }
@@ -85,4 +84,15 @@ extension DeclaredTable {
     private var keyKeywords: String { (primaryKeyName.map { "CONSTRAINT \(quotedIfNeeded($0)) " } ?? "") + "PRIMARY KEY" }
 
     private static func onConflict(_ action: String?) -> String { action.map { " ON CONFLICT \($0)" } ?? "" }
+}
+
+extension [Annotation] {
+    /// Those that belong to the definition. A table's former names belong to the configuration of its cluster.
+    var defining: [Annotation] { filter { $0.key !== DeclaredTable.formerNamesKey } }
+
+    /// The clauses that follow an object's definition. Several get a line each.
+    func clauses(indent: Int = 4) -> String {
+        let separator = defining.count == 1 ? " " : "\n" + String(repeating: " ", count: indent)
+        return defining.map { "\(separator)ANNOTATE \(quotedText($0.key)) \(quotedText($0.value))" }.joined()
+    }
 }

@@ -52,6 +52,10 @@ struct DeclarationEditor {
             guard let table = try target(name, ifExists: ifExists) else { return }
             var builder = builder(for: table)
             for alteration in alterations { try alter(&builder, alteration) }
+            let name = folded(table.name)
+            if folded(builder.table.name) !== name, context.configuredTables.contains(where: { folded($0) === name }) {
+                builder.table.remember(configuredName: name)
+            }
             try finish(builder)
         case .createIndex(let written, let ifNotExists):
             guard let table = try target(written.table, ifExists: false) else { return }

@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaSQLite
 
 /// The DDL that turns one schema into another. Objects are matched by name, so a rename looks like a drop and an addition. The order of
-/// columns and the annotations are ignored.
+/// columns is ignored. An object that is wanted without any annotation keeps those that it has.
 package struct SchemaDiff: Hashable, Sendable {
     /// In the order in which they must run, without semicolons.
     package private(set) var statements: [String] = []
@@ -58,7 +58,7 @@ package struct SchemaDiff: Hashable, Sendable {
                 // Foreign keys are added when all tables exist.
                 var bare = new
                 bare.constraints.removeAll { $0.foreignKey != nil }
-                steps += bare.createStatements { _ in nil }.map { (.tables, $0) }
+                steps += bare.createStatements(annotated: true) { _ in nil }.map { (.tables, $0) }
                 for constraint in new.constraints where constraint.foreignKey != nil { add(constraint, to: new) }
                 return
             }
@@ -68,9 +68,10 @@ package struct SchemaDiff: Hashable, Sendable {
                 return obstacles.append("table '\(new.name)' differs in its primary key, STRICT or WITHOUT ROWID: \(DDLError.copyAdvice)")
             }
             let alter = "ALTER TABLE \(quotedIfNeeded(new.name))"
+            annotate(alter, from: old.annotations, to: new.annotations, in: .columns)
             let added = new.columns.filter { old.column(named: $0.name) == nil }
             for column in added.filter({ $0.generated == nil }) + added.filter({ $0.generated != nil }) {
-                steps.append((.columns, "\(alter) ADD COLUMN \(new.definition(of: column))"))
+                steps.append((.columns, "\(alter) ADD COLUMN \(new.definition(of: column))\(column.annotations.clauses())"))
             }
             for column in new.columns { if let before = old.column(named: column.name) { plan(column, of: new, from: before, of: old) } }
             let dropped = old.columns.filter { new.column(named: $0.name) == nil }.reversed()
@@ -97,6 +98,16 @@ package struct SchemaDiff: Hashable, Sendable {
                 steps.append((.columns, alter + (new.defaultSQL.map { " SET DEFAULT \($0)" } ?? " DROP DEFAULT")))
             }
             if old.isNotNull != new.isNotNull { steps.append((.columns, "\(alter) \(new.isNotNull ? "SET" : "DROP") NOT NULL")) }
+            annotate(alter, from: old.annotations, to: new.annotations, in: .columns)
+        }
+
+        /// - Parameter alter: the start of a statement that changes the object.
+        private mutating func annotate(_ alter: String, from old: [Annotation], to new: [Annotation], in phase: Phase) {
+            let (old, new) = (old.defining, new.defining)
+            guard !new.isEmpty else { return }
+            for key in old.map(\.key).filter({ new[key: $0] == nil }) + new.map(\.key) where old[key: key] !== new[key: key] {
+                steps.append((phase, "\(alter) SET ANNOTATION \(quotedText(key)) \(new[key: key].map(quotedText) ?? "NULL")"))
+            }
         }
 
         private mutating func planIndexes(from old: DeclaredTable, to new: DeclaredTable) {
@@ -110,7 +121,13 @@ package struct SchemaDiff: Hashable, Sendable {
                 default: steps.append((.releases, drop))
                 }
             }
-            steps += new.indexes.filter { !kept.contains(folded($0.name)) }.map { (.rules, new.createStatement(of: $0)) }
+            for index in new.indexes {
+                if kept.contains(folded(index.name)), let before = old.indexes.first(where: { folded($0.name) === folded(index.name) }) {
+                    annotate("ALTER INDEX \(quotedIfNeeded(index.name))", from: before.annotations, to: index.annotations, in: .rules)
+                } else {
+                    steps.append((.rules, new.createStatement(of: index) + index.annotations.clauses()))
+                }
+            }
         }
 
         /// Constraints are matched by their definitions, because most have generated names.
@@ -122,8 +139,11 @@ package struct SchemaDiff: Hashable, Sendable {
             var taken: BytewiseSet = []
             for (constraint, definition) in zip(before, present) {
                 let drop = "ALTER TABLE \(quotedIfNeeded(new.name)) DROP CONSTRAINT \(quotedIfNeeded(constraint.name))"
-                if needed.containsBytewise(definition) {
+                let equal = zip(after, needed).filter { $0.1 === definition }.map(\.0)
+                if let kept = equal.first(where: { folded($0.name) === folded(constraint.name) }) ?? equal.first {
                     taken.insert(folded(constraint.name))
+                    let alter = "ALTER TABLE \(quotedIfNeeded(new.name)) ALTER CONSTRAINT \(quotedIfNeeded(constraint.name))"
+                    annotate(alter, from: constraint.annotations, to: kept.annotations, in: .rules)
                 } else if missing.contains(where: { folded($0.name) === folded(constraint.name) }) {
                     steps.append((.releases, drop))
                 } else {
@@ -136,9 +156,8 @@ package struct SchemaDiff: Hashable, Sendable {
         private mutating func add(_ constraint: DeclaredConstraint, to table: DeclaredTable, isNamed: Bool = true) {
             guard let definition = table.definition(of: constraint, parent: { wanted.byID[$0] }) else { return }
             let name = isNamed ? "CONSTRAINT \(quotedIfNeeded(constraint.name)) " : ""
-            steps.append(
-                (constraint.foreignKey == nil ? .rules : .foreignKeys, "ALTER TABLE \(quotedIfNeeded(table.name)) ADD \(name)\(definition)")
-            )
+            let sql = "ALTER TABLE \(quotedIfNeeded(table.name)) ADD \(name)\(definition)\(constraint.annotations.clauses())"
+            steps.append((constraint.foreignKey == nil ? .rules : .foreignKeys, sql))
         }
 
         /// Equal for texts that differ in white space, quotes around names, and case outside of strings.

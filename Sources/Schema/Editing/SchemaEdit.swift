@@ -10,6 +10,8 @@ package struct DDLContext: Hashable, Sendable {
     package var author: String
     /// Accepts UNIQUE, foreign keys and a primary key that is added later.
     package var allowsLocalConstraints: Bool
+    /// The names of the tables that have a setting in the configuration, which stays with them through a rename.
+    package var configuredTables: [String] = []
 
     package init(milliseconds: Int64, actor: ActorID, author: String = "", allowsLocalConstraints: Bool = false) {
         (self.milliseconds, self.actor, self.author, self.allowsLocalConstraints) = (milliseconds, actor, author, allowsLocalConstraints)
@@ -33,6 +35,8 @@ package struct SchemaEdit: Hashable, Sendable {
     /// What the client should be told.
     package var notices: [String] = []
     package var restoredColumns: [RestoredColumn] = []
+    /// False if it only drops, restores or purges objects.
+    package var addsDefinitions = false
 }
 
 extension SchemaDeclarations {
@@ -112,6 +116,7 @@ extension SchemaDeclarations {
         }
         (edit.changes, edit.changeID) = ((written + [entry.record]).map(ClusterRecordChange.put), entry.id)
         edit.tables = update(written)
+        edit.addsDefinitions = plan.writes.contains { ![.removed, .hidden, .parent].contains($0.key.attribute) }
         return edit
     }
 

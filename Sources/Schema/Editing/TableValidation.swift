@@ -138,7 +138,9 @@ extension DeclaredTable {
 }
 
 extension DDLError {
-    static let copyAdvice = "create a new table, copy the rows, drop the old table and rename the new one"
+    static let copyAdvice =
+        "stop the table's writers on all hosts and wait until the hosts are in sync, because other writes would be lost. Then create a new "
+        + "table, copy the rows, drop the old table and rename the new one"
 
     static func keyCollation(_ collation: String, in table: DeclaredTable) -> DDLError {
         DDLError(

@@ -22,6 +22,9 @@ package struct SchemaDeclarations: Sendable {
     private(set) var children: BytewiseDictionary<[String]> = [:]
     private(set) var latest = SchemaStamp.zero
 
+    /// One transaction deletes the obsolete records of further tables until it has this many.
+    private static let obsoleteRecordLimit = 1_024
+
     /// Ignores records of other kinds, and those that this release cannot read.
     package init(records all: [ClusterRecord] = []) {
         for record in all where record.kind == .schema { insert(record) }
@@ -52,6 +55,22 @@ package struct SchemaDeclarations: Sendable {
     package func isRemoved(table id: String) -> Bool { records[id]?.isRemoved ?? false }
 
     package var removedTables: [String] { tableIDs.filter(isRemoved(table:)) }
+
+    /// Deletes the next records that removed tables no longer need. A table's own ones stay, so that its id counts as used on a node that
+    /// learns of these deletions before the removal.
+    package var obsoleteRecords: [ClusterRecordChange] {
+        var changes: [ClusterRecordChange] = []
+        for id in removedTables {
+            guard changes.count < Self.obsoleteRecordLimit, let table = records[id] else { break }
+            for object in table.objects {
+                for (attribute, _) in table[object].entries {
+                    guard object != .table || attribute.isAnnotation else { continue }
+                    changes.append(.delete(.schema, key: SchemaRecordKey(id, object, attribute).text))
+                }
+            }
+        }
+        return changes
+    }
 
     package func removedColumns(ofTable id: String) -> [RemovedColumn] { local[id]?.removedColumns ?? [] }
 
@@ -141,4 +160,8 @@ package struct SchemaDeclarations: Sendable {
         resolved[id] = table
         return true
     }
+}
+
+extension SchemaRecordKey.Attribute {
+    fileprivate var isAnnotation: Bool { if case .annotation = self { true } else { false } }
 }

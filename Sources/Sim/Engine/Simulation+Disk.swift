@@ -33,7 +33,7 @@ extension Simulation {
     func storeTemplate() throws(StoreError) -> StoreTemplate {
         if let template { return template }
         if let probe = scenario.probe, probe.schema == scenario.schema { return probe.template }
-        let made = try StoreTemplate(scenario.schema)
+        let made = try StoreTemplate(scenario.seedsSchema ? [] : scenario.schema)
         template = made
         return made
     }

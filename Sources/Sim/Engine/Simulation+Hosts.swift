@@ -46,8 +46,8 @@ extension Simulation {
             }
             let store = try Store(location, options: options)
             if agents != nil { try store.watchClock { [clock] in clock.now.nanoseconds } }
-            let isPostponed = try HostSettings.postponesSchemaFiles(
-                in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)
+            let isPostponed = try HostSettings.postpones(
+                scenario.schema, in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)
             if isPostponed { host.isSchemaWorkScheduled = false } else { try applySchema(to: store, of: host) }
             if settings.runsServices, sqlRunner != nil { _ = try store.applySchema(scenario.builtInTables(beside: scenario.schema)) }
             try preload(store, of: host)
@@ -108,6 +108,7 @@ extension Simulation {
         mirror(at: host, isStarting: true)
         deliver(.started, to: host)
         if agents != nil { scheduleListeners(at: host) }
+        if scenario.seedsSchema, agents == nil { seedSchema(at: host) }
         if sharedSchema != nil { scheduleSchemaWork(of: host) }
         scheduleTurn(at: host)
         if host.settings.machine.reportsHealth { scheduleHealthReport(at: host) }

@@ -37,6 +37,16 @@ extension Simulation {
         host.isSchemaWorkScheduled = false
     }
 
+    /// Seeds the schema on a node that runs no `SchemaController`, so that it has the tables from its start as with schema files.
+    func seedSchema(at host: SimulatedHost) {
+        guard let process = host.process, let store = process.store, !store.isSchemaShared else { return }
+        do throws(StoreError) {
+            committed(try store.seedSharedSchema(scenario.schema).adoption?.chunks ?? [], process, at: host)
+        } catch {
+            noteFailure(of: error, at: host, "seeding")
+        }
+    }
+
     private func noteSchema(of store: Store, at host: SimulatedHost) {
         guard changesSchemas, sharedSchema == nil else { return }
         losses.note(

@@ -59,13 +59,15 @@ enum ClusterRecordTable {
     }
 
     /// Throws if a kind has grown beyond a limit. One that is already beyond it may still be changed.
-    static func checkGrowth(of kind: ClusterRecord.Kind, from before: Usage, _ connection: Connection) throws(StoreError) {
+    static func checkGrowth(of kind: ClusterRecord.Kind, from before: Usage, _ connection: Connection, remedy: String = "")
+        throws(StoreError)
+    {
         let now = try usage(of: kind, connection)
         if now.count <= max(before.count, kind.countLimit), now.bytes <= max(before.bytes, kind.byteLimit) {
             return
         }
         throw .statementRefused(
             message: "the cluster may have at most \(kind.countLimit) records of the kind '\(kind.name)', with "
-                + "\(kind.byteLimit) bytes in total", sql: "")
+                + "\(kind.byteLimit) bytes in total\(remedy)", sql: "")
     }
 }

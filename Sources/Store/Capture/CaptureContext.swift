@@ -153,7 +153,10 @@ final class CaptureContext {
             guard let second, String(cString: second).lowercased().contains(Table.reservedInfix) else { return true }
             refusal = "savepoint names that contain \(Table.reservedInfix) are reserved"
         case SQLITE_ATTACH, SQLITE_DETACH: refusal = "ATTACH, DETACH and VACUUM are not allowed"
-        case SQLITE_PRAGMA: refusal = "PRAGMA is not allowed in a transaction"
+        case SQLITE_PRAGMA:
+            let isNeedless = first.map { strcasecmp($0, "foreign_keys") == 0 } ?? false
+            refusal =
+                "PRAGMA is not allowed in a transaction" + (isNeedless ? ": leave it out, because no schema change needs this one" : "")
         case SQLITE_CREATE_INDEX, SQLITE_CREATE_TABLE, SQLITE_CREATE_TEMP_INDEX, SQLITE_CREATE_TEMP_TABLE, SQLITE_CREATE_TEMP_TRIGGER,
             SQLITE_CREATE_TEMP_VIEW, SQLITE_CREATE_TRIGGER, SQLITE_CREATE_VIEW, SQLITE_CREATE_VTABLE, SQLITE_DROP_INDEX, SQLITE_DROP_TABLE,
             SQLITE_DROP_TEMP_INDEX, SQLITE_DROP_TEMP_TABLE, SQLITE_DROP_TEMP_TRIGGER, SQLITE_DROP_TEMP_VIEW, SQLITE_DROP_TRIGGER,

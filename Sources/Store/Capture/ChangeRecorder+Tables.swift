@@ -12,8 +12,11 @@ extension ChangeRecorder {
         self.keepsHistory = keepsHistory
         // The history covers every table, including future ones.
         let names = BytewiseSet(feed.tables + (keepsHistory ? catalog.tables.map(\.name) : []))
-        for name in names.sorted() where !Table.isInternal(name) {
-            guard let shape = try connection.shape(of: name) else { continue }
+        let recorded = names.sorted().filter { !Table.isInternal($0) }
+        // Looking up each table alone would read the whole schema each time.
+        let listing = recorded.isEmpty ? nil : try SchemaListing(connection, only: recorded.count > 1 ? nil : recorded[0])
+        for name in recorded {
+            guard let shape = try listing?.shape(of: name) else { continue }
             subscribed.append(try subscribedTable(shape, catalog))
         }
         subscribe(subscribed, revision: revision)

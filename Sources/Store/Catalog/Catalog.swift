@@ -78,8 +78,8 @@ final class Catalog {
         return name.column.isEmpty || table.wireColumnNumbers[name.column] != nil
     }
 
-    /// The tables to which a setting for this name applies. A renamed table keeps the settings of its first name, unless another table has
-    /// taken that name. A hidden table keeps those of its last name.
+    /// The tables to which a setting for this name applies. A renamed table keeps the settings that it had. One that release 0.5.0 renamed
+    /// keeps those of its first name, unless another table has taken that name. A hidden table keeps those of its last name.
     func tables(configuredAs name: String) -> [Table] {
         let current = table(named: name)
         guard isShared else { return current.map { [$0] } ?? [] }
@@ -87,7 +87,8 @@ final class Catalog {
         return tables.filter { table in
             guard table !== current, let declared = table.declaration else { return table === current }
             let firstName = declared.id.utf8.prefix { $0 != UInt8(ascii: "@") && $0 != UInt8(ascii: "#") }
-            return folded(declared.name) === name || current == nil && firstName.elementsEqual(name.utf8)
+            return folded(declared.name) === name || declared.wasConfigured(as: name)
+                || current == nil && firstName.elementsEqual(name.utf8)
         }
     }
 
@@ -108,7 +109,11 @@ final class Catalog {
         }
         var (tables, renamed): ([Table], [Int64: Table]) = ([], [:])
         var lost: Set<Int64> = []
-        let (listing, defaults) = (try SchemaListing(connection), DefaultValues())
+        // Listing all tables takes longer than the rest of a reload after a change to one.
+        let described = known.filter { unchanged[$0.id] == nil }
+        let (listing, defaults) = (
+            try SchemaListing(connection, only: described.count > 1 ? nil : described.first?.name ?? ""), DefaultValues()
+        )
         let declarations = try DeclarationTable.read(connection) { unchanged[$0] == nil }
         for (id, name) in known {
             if let description = unchanged[id] {
@@ -118,7 +123,7 @@ final class Catalog {
             // A table that another program dropped keeps its clock records, and counts as not yet created.
             guard let shape = try listing.shape(of: name) else {
                 lost.insert(id)
-                if let present = try connection.presentName(of: name), var shape = try listing.shape(of: present) {
+                if let present = try connection.presentName(of: name), var shape = try connection.shape(of: present) {
                     shape.name = name
                     let description = try describe(id, shape, declarations?[id], connection, defaults)
                     renamed[id] = Table(description, mayHaveTombstones: true, connection: connection)

@@ -38,15 +38,22 @@ extension Connection {
         """
     }
 
+    /// Two replicated tables, with their clock tables and tombstone tables.
+    private static let singlyGuardedTables = 6
+
     /// Defers the guards that `body` creates, and writes them all at its end, inside the open transaction.
     ///
     /// Each CREATE TRIGGER scans the whole schema, so creating them one by one takes time quadratic in the number of tables. They are
-    /// inserted into `sqlite_schema` directly instead.
+    /// inserted into `sqlite_schema` directly instead, unless they are so few that parsing the schema again would take longer.
     func guardingLater(_ body: () throws(StoreError) -> Void) throws(StoreError) {
         unguarded = []
         defer { unguarded = nil }
         try body()
         guard let tables = unguarded, !tables.isEmpty else { return }
+        guard tables.count > Self.singlyGuardedTables else {
+            for table in tables { for event in GuardedEvent.allCases { try execute(Self.guardText(event, table)) } }
+            return
+        }
         try editSchema { () throws(StoreError) in
             let insert = try prepareUncached(
                 "INSERT INTO sqlite_schema (type, name, tbl_name, rootpage, sql) VALUES ('trigger', ?1, ?2, 0, ?3)")

@@ -201,7 +201,7 @@ final class StatementRunner {
     }
 
     private func keylessInsert(_ prepared: PreparedStatement, _ sql: String, _ table: Table) throws(StoreError) -> KeylessInsert? {
-        if replica.options.keepsNumbering(of: table.name) { return nil }
+        if replica.options.keepsNumbering(of: table, in: replica.catalog) { return nil }
         guard let insert = InsertText(sql) else { return nil }
         context.phase = .own
         defer { context.phase = .user }

@@ -13,6 +13,8 @@ package struct SharedSchemaOptions: Hashable, Sendable {
     package var host = ""
     /// A table with at most this many rows is rebuilt inside the transaction that changes it. Larger ones are rebuilt online.
     package var smallTableRows = 10_000
+    /// The bytes of disk space that an online rebuild leaves free for other writes, and for the WAL of its own steps.
+    package var rebuildReserve: Int64 = 16 << 20
 
     package init(isEnabled: Bool = false) { self.isEnabled = isEnabled }
 }

@@ -44,6 +44,8 @@ package struct SharedSchemaStatus: Hashable, Sendable {
     package var lost: [LostChange] = []
     /// The replicated tables and columns (`table.column`) of this node that the shared schema does not declare.
     package var undeclared: [String] = []
+    /// How much of their limit on number or size the declarations take.
+    package var usedPercent = 0
 
     package init() {}
 }

@@ -107,9 +107,12 @@ public struct StoreOptions: Sendable {
         }
     }
 
-    func keepsNumbering(of table: String) -> Bool {
-        !localKeys.isEmpty && localKeys.contains { folded($0) === folded(table) }
+    func keepsNumbering(of table: Table, in catalog: Catalog) -> Bool {
+        localKeys.contains { name in catalog.tables(configuredAs: name).contains { $0 === table } }
     }
+
+    /// The names of the tables that have a setting of their own.
+    var configuredTables: [String] { latestWriteWins + localKeys + tombstoneRules.map(\.table) }
 }
 
 /// The system's clock, in nanoseconds since 1970.

@@ -25,6 +25,8 @@ extension StoreOptions {
         guard forgetsDeletions else { return }
         var rules: [Int64: TombstoneRule] = [:]
         for rule in tombstoneRules { for table in catalog.tables(configuredAs: rule.table) { rules[table.id] = rule } }
+        // The rule for a table's current name replaces those for its former names.
+        for rule in tombstoneRules { if let table = catalog.table(named: rule.table) { rules[table.id] = rule } }
         // Cluster records keep their tombstones, so that a change to one is never refused for being late.
         for table in catalog.tables where table.name != ClusterRecord.table {
             if let rule = rules[table.id] {

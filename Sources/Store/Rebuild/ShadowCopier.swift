@@ -28,14 +28,7 @@ struct ShadowCopier {
     /// Copies rows that have no copy yet. Returns how many of them the shadow table has accepted.
     @discardableResult
     func copy(_ selection: RowSelection) throws(StoreError) -> Int64 {
-        let count: Int64
-        do throws(StoreError) {
-            try connection.execute(insertion, selection, on: plan.oldIdentity)
-            count = sqlite3_changes64(connection.handle)
-        } catch {
-            guard error.isRefusedValue else { throw error }
-            count = try copyOneByOne(selection)
-        }
+        let count = try insert(selection)
         for (place, column) in plan.dropped.enumerated() {
             let archive = quoted(record.archive(place))
             let columns = (plan.oldIdentity + plan.separateKey + [quoted(column.name)]).joined(separator: ", ")
@@ -45,6 +38,18 @@ struct ShadowCopier {
         }
         if !plan.converted.isEmpty { try convert(selection) }
         return count
+    }
+
+    /// The part of `copy` that changes nothing but the shadow table and the list of rejected rows.
+    @discardableResult
+    func insert(_ selection: RowSelection) throws(StoreError) -> Int64 {
+        do throws(StoreError) {
+            try connection.execute(insertion, selection, on: plan.oldIdentity)
+            return sqlite3_changes64(connection.handle)
+        } catch {
+            guard error.isRefusedValue else { throw error }
+            return try copyOneByOne(selection)
+        }
     }
 
     private var insertion: String {

@@ -11,6 +11,7 @@ struct TableRebuild {
     private var connection: Connection { replica.connection }
     private var journal: RebuildJournal { RebuildJournal(connection) }
     private var source: String { quoted(plan.table.name) }
+    var space: RebuildSpace { RebuildSpace(replica: replica, plan: plan) }
 
     /// The most rows that one step copies or sorts.
     private static let stepRows = 8_192
@@ -18,6 +19,8 @@ struct TableRebuild {
     private static let stepPages: Int64 = 1_024
     /// The rows of a step's first statement, and so the fewest of a step. Each further statement copies twice as many.
     private static let firstPortion = 16
+    /// The rows that `tryRows` stores at a time.
+    private static let triedPortion = 256
     /// The most entries of the change log that one statement handles.
     private static let loggedPortion: Int64 = 512
 
@@ -40,20 +43,45 @@ struct TableRebuild {
         plan = RebuildPlan(table: table, from: from, to: to, existingIndexes: existing, indexName: indexName)
     }
 
-    /// Rebuilds the table completely.
+    /// Rebuilds the table completely. A row that the new definition rejects is an error.
     ///
-    /// - Parameters:
-    ///   - refusesUnfitRows: a row that the new definition rejects is an error. Otherwise its values are held.
-    ///   - register: called after the swap. It records the new declaration, and reloads the catalog.
-    func run(refusesUnfitRows: Bool, register: () throws(StoreError) -> Void) throws(StoreError) {
+    /// - Parameter register: called after the swap. It records the new declaration, and reloads the catalog.
+    func run(register: () throws(StoreError) -> Void) throws(StoreError) {
         replica.context.stopCapturing()
         defer { replica.context.setCapturing(true) }
         if try journal.cancel(table: plan.table.id) { replica.schemaWork.mayHaveCleanup = true }
         let record = try begin(isOnline: false)
-        var copier = ShadowCopier(replica: replica, plan: plan, record: record, refusesUnfitRows: refusesUnfitRows)
+        var copier = ShadowCopier(replica: replica, plan: plan, record: record, refusesUnfitRows: true)
         if !plan.converted.isEmpty { copier.unflushed = UnflushedCells(of: plan.table, replica) }
         try copier.copy(.range(after: nil, through: nil))
         try finish(record, isOnline: false, register)
+    }
+
+    /// Throws the error that `run` would for a row that the new definition rejects, and leaves the table as it is.
+    ///
+    /// Each portion of rows is deleted from the shadow table before the next, so this takes hardly any disk space.
+    func tryRows() throws(StoreError) {
+        replica.context.stopCapturing()
+        defer { replica.context.setCapturing(true) }
+        if try journal.cancel(table: plan.table.id) { replica.schemaWork.mayHaveCleanup = true }
+        let record = try begin(isOnline: false)
+        let copier = ShadowCopier(replica: replica, plan: plan, record: record, refusesUnfitRows: true)
+        var cursor: [Value]?
+        repeat {
+            let end = try row(Self.triedPortion, of: .range(after: cursor, through: nil))
+            try copier.insert(.range(after: cursor, through: end))
+            try connection.execute("DELETE FROM \(quoted(record.shadow))")
+            cursor = end
+        } while cursor != nil
+        try journal.remove(record, dropsTables: true)
+        try replica.reloadCatalog(changed: [])
+    }
+
+    /// The identity of the row at a position, counting from 1; nil if there are fewer rows.
+    private func row(_ position: Int, of rows: RowSelection) throws(StoreError) -> [Value]? {
+        let (list, condition) = (plan.oldIdentity.joined(separator: ", "), rows.condition(on: plan.oldIdentity))
+        return try connection.firstRow(
+            "SELECT \(list) FROM \(source) WHERE \(condition) ORDER BY \(list) LIMIT 1 OFFSET \(position - 1)", rows)
     }
 
     /// Starts or continues the rebuild by one short step. A rebuild towards another declaration is abandoned.
@@ -64,6 +92,7 @@ struct TableRebuild {
         defer { replica.context.setCapturing(true) }
         guard var record = try journal.record(ofTable: plan.table.id), record.signature === plan.signature else {
             if try journal.cancel(table: plan.table.id) { replica.schemaWork.mayHaveCleanup = true }
+            try space.checkCopy()
             try journal.save(try begin(isOnline: true))
             try replica.reloadCatalog(changed: [])
             return false
@@ -79,6 +108,7 @@ struct TableRebuild {
                 return true
             }
         }
+        try space.checkStep()
         record.seenEntry = try connection.integer("SELECT max(entry) FROM \(quoted(record.log))")
         try journal.save(record)
         return false
@@ -140,7 +170,7 @@ struct TableRebuild {
     private func unsortedRows(_ rows: Int) -> Int { max(Self.firstPortion, rows / (1 + 8 * plan.newIndexes.count)) }
 
     private func copy(_ record: inout RebuildRecord, rows: Int) throws(StoreError) {
-        let (sorters, start, identity) = (sorters(record), record.cursor, plan.oldIdentity)
+        let (sorters, start) = (sorters(record), record.cursor)
         let copier = ShadowCopier(replica: replica, plan: plan, record: record, refusesUnfitRows: false)
         var remaining = sorters.isEmpty ? unsortedRows(rows) : max(Self.firstPortion, rows / sorters.count)
         // Each converted value costs a clock lookup and a held value.
@@ -149,10 +179,8 @@ struct TableRebuild {
         let pageLimit = try usedPages() + Self.stepPages
         var isComplete = record.lastRow == nil
         while !isComplete, remaining > 0, try usedPages() < pageLimit {
-            let (rest, list) = (RowSelection.range(after: record.cursor, through: record.lastRow), identity.joined(separator: ", "))
             portion = min(portion, remaining)
-            let end = try connection.firstRow(
-                "SELECT \(list) FROM \(source) WHERE \(rest.condition(on: identity)) ORDER BY \(list) LIMIT 1 OFFSET \(portion - 1)", rest)
+            let end = try row(portion, of: .range(after: record.cursor, through: record.lastRow))
             record.copiedRows += try copier.copy(.range(after: record.cursor, through: end ?? record.lastRow))
             (record.cursor, isComplete) = (end ?? record.lastRow, end == nil)
             remaining -= portion

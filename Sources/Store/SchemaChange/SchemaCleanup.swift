@@ -15,9 +15,10 @@ struct SchemaCleanup {
     /// The same for the staging table of an abandoned snapshot. It has no indexes, and its space is needed soon.
     private static let cleanedStagedRows = 16_384
     /// The same for the tables of a rebuild. They have no indexes, unless the rebuild was abandoned.
-    private static let cleanedRebuildRows = 2_048
-    /// The rows that one statement deletes, and the number of freed pages that ends a step. A single row may occupy hundreds of pages.
-    private static let portionRows = 4
+    private static let cleanedRebuildRows = 8_192
+    /// The rows that one statement deletes, and the number of freed pages that ends a step. A single row may occupy hundreds of pages, so
+    /// the portions of a step start small, and double while their rows are short.
+    private static let portionRows = 4...256
     private static let freedPages: Int64 = 1_024
 
     /// Does one step of the oldest job.
@@ -52,20 +53,29 @@ struct SchemaCleanup {
     /// Deletes some rows of a discarded table, and drops it once it is empty. Returns true when it is gone.
     private func emptyTable(_ name: String) throws(StoreError) -> Bool {
         guard let shape = try connection.shape(of: name) else { return true }
-        let key = shape.isWithoutRowid ? shape.keyColumns.map { quoted($0.name) }.joined(separator: ", ") : shape.rowidName ?? "rowid"
-        let portion = try connection.prepareUncached(
-            "DELETE FROM \(quoted(name)) WHERE (\(key)) IN (SELECT \(key) FROM \(quoted(name)) LIMIT \(Self.portionRows))")
-        let enough = try connection.integer("PRAGMA freelist_count") + Self.freedPages
+        let (table, rowid) = (quoted(name), shape.rowidName ?? "rowid")
+        let key = shape.keyColumns.map { quoted($0.name) }.joined(separator: ", ")
+        let condition =
+            shape.isWithoutRowid
+            ? "(\(key)) IN (SELECT \(key) FROM \(table) LIMIT ?1)"
+            : "\(rowid) <= (SELECT max(\(rowid)) FROM (SELECT \(rowid) AS \(rowid) FROM \(table) ORDER BY 1 LIMIT ?1))"
+        let deletion = try connection.prepareUncached("DELETE FROM \(table) WHERE \(condition)")
+        var (free, portion) = (try connection.integer("PRAGMA freelist_count"), Self.portionRows.lowerBound)
+        let enough = free + Self.freedPages
         var rows = name.hasPrefix(Table.stagedPrefix) ? Self.cleanedStagedRows : Self.cleanedRows
         if name.hasPrefix(Table.rebuildPrefix) { rows = Self.cleanedRebuildRows }
-        for _ in 0..<rows / Self.portionRows {
-            try portion.run()
-            guard sqlite3_changes64(connection.handle) == Int64(Self.portionRows) else {
-                try connection.execute("DROP TABLE \(quoted(name))")
+        while rows > 0, free < enough {
+            portion = min(portion, rows)
+            try deletion.bind(1, Int64(portion))
+            try deletion.run()
+            guard sqlite3_changes64(connection.handle) == Int64(portion) else {
+                try connection.execute("DROP TABLE \(table)")
                 try replica.reloadCatalog(changed: [])
                 return true
             }
-            if try connection.integer("PRAGMA freelist_count") >= enough { break }
+            let before = free
+            (rows, free) = (rows - portion, try connection.integer("PRAGMA freelist_count"))
+            if free - before <= portion { portion = min(2 * portion, Self.portionRows.upperBound) }
         }
         return false
     }

@@ -42,8 +42,7 @@ struct DDLRunner {
                     // Other nodes may have created the table already, so its id must be its name.
                     var check = try replica.declarations()
                     _ = try inStore { () throws(DDLError) in try check.apply(ddl, editContext) }
-                    let tables = DeclaredSchema(describing: [ddl.text])
-                    return notices + (try change { declarations throws(DDLError) in try declarations.seed(tables, editContext) }).notices
+                    return notices + (try seed(DeclaredSchema(describing: [ddl.text]).tables))
                 }
             }
             return notices + (try change { declarations throws(DDLError) in try declarations.apply(ddl, editContext) }).notices
@@ -57,6 +56,11 @@ struct DDLRunner {
                 guard let entry = replica.options.builtIn.entry(named: table.name) else { return !Table.isInternal(table.name) }
                 return (try? DeclaredSchema(files: [entry.file]))?.tables.first?.replicatedColumns.count != table.columns.count
             })
+    }
+
+    /// Creates tables with their names as their ids, so that nodes which seed the schema from the same files get the same tables.
+    func seed(_ tables: [DeclaredTable]) throws(StoreError) -> [String] {
+        try change { declarations throws(DDLError) in try declarations.seed(DeclaredSchema(tables: tables), editContext) }.notices
     }
 
     func revert(_ id: String, by token: String?) throws(StoreError) -> [String] {
@@ -92,9 +96,11 @@ struct DDLRunner {
         return notices
     }
 
-    /// Removes hidden tables for good.
+    /// Removes hidden tables for good, and deletes the records that removed tables no longer need.
     func purge(_ ids: [String]) throws(StoreError) {
         for id in ids { _ = try change { declarations throws(DDLError) in try declarations.purge(table: id, editContext) } }
+        try write(try replica.declarations().obsoleteRecords)
+        state.declarations = nil
     }
 
     func write(_ changes: [ClusterRecordChange]) throws(StoreError) {
@@ -119,7 +125,7 @@ struct DDLRunner {
     }
 
     private func declare(_ tables: [Table]) throws(StoreError) -> [String] {
-        let planner = try TablePlanner(replica, SchemaGoal(tables: []))
+        let planner = try TablePlanner(replica, SchemaGoal(tables: []), tables: tables.count)
         let schema = DeclaredSchema(tables: try tables.map { table throws(StoreError) in try planner.describe(table).1 })
         return try change(isByClient: false) { declarations throws(DDLError) in try declarations.seed(schema, editContext) }.notices
     }
@@ -135,6 +141,7 @@ struct DDLRunner {
         try write(edit.changes)
         state.declarations = after
         state.transaction?.tables += edit.tables
+        if edit.addsDefinitions { state.transaction?.addsDefinitions = true }
         state.isActive = true
         state.reconsider()
         pin()
@@ -145,24 +152,54 @@ struct DDLRunner {
         let rows = ExistingRowCheck(replica: replica)
         for id in edit.tables { try rows.checkNulls(from: before.table(id: id), to: after.table(id: id)) }
         for id in unfinished where edit.tables.containsBytewise(id) {
-            guard let table = catalog.table(onWire: id) else { continue }
-            if try replica.size(of: table) == .large {
-                edit.notices.append("table \(table.declaration?.name ?? id) is rebuilt in the background after the commit")
-            } else {
-                _ = try applier.rebuild(id, .now(refusesUnfitRows: true))
-            }
+            edit.notices += try rebuildOrPostpone(id, from: before.table(id: id), to: after.table(id: id), applier)
         }
         for id in edit.tables { try rows.checkConstraints(from: before.table(id: id), to: after.table(id: id)) }
         return edit
+    }
+
+    /// Rebuilds a table that a statement has changed, or else checks that its rebuild will succeed. Returns the notices.
+    private func rebuildOrPostpone(_ id: String, from old: DeclaredTable?, to new: DeclaredTable?, _ applier: DeclarationApplier)
+        throws(StoreError) -> [String]
+    {
+        guard let table = catalog.table(onWire: id), let current = table.declaration, let new else { return [] }
+        let (isLarge, checked) = (try replica.size(of: table) == .large, old ?? current)
+        guard isLarge, new.isHidden || !TableRedefinition(from: current, to: new).changesConstrainedColumns(since: checked) else {
+            _ = try applier.rebuild(id, .now)
+            return isLarge ? [Self.blockingNotice(new.name, "its constraints must be checked")] : []
+        }
+        if !new.isHidden { try applier.checkRebuild(id, triesRows: TableRedefinition(from: checked, to: new).mayRejectRows) }
+        if state.transaction?.postponed.containsBytewise(id) == false { state.transaction?.postponed.append(id) }
+        replica.noteNewDeclarations()
+        return ["table \(new.name) is rebuilt in the background after the commit, unless a later statement of this transaction uses it"]
+    }
+
+    /// Rebuilds the tables that a statement other than DDL needs in their new form. Returns the notices.
+    func prepare(for statement: Statement) throws(StoreError) -> [String] {
+        let ids = try PostponedRebuilds(replica: replica).needed(by: statement)
+        guard !ids.isEmpty else { return [] }
+        return try undoingOnFailure { () throws(StoreError) in
+            let declarations = try replica.declarations()
+            context.updates = nil
+            pin()
+            for id in ids { _ = try DeclarationApplier(replica: replica, goal: SchemaGoal(declarations)).rebuild(id, .now) }
+            return ids.map { Self.blockingNotice(declarations.table(id: $0)?.name ?? $0, "this statement uses it") }
+        }
+    }
+
+    private static func blockingNotice(_ table: String, _ reason: String) -> String {
+        "table \(table) was rebuilt inside the transaction, because \(reason); other writes on this host had to wait"
     }
 
     private var editContext: DDLContext { editContext(by: context.bearer?.rights.name) }
 
     private func editContext(by token: String?) -> DDLContext {
         let author = token == nil || token == Rights.everything.name ? options.host : "\(options.host) (token \(token ?? ""))"
-        return DDLContext(
+        var context = DDLContext(
             milliseconds: replica.options.wallClock() / 1_000_000, actor: replica.actor, author: author,
             allowsLocalConstraints: options.allowsLocalConstraints)
+        context.configuredTables = replica.options.configuredTables
+        return context
     }
 
     private func inStore<Result>(_ body: () throws(DDLError) -> Result) throws(StoreError) -> Result {
@@ -274,6 +311,7 @@ struct DDLRunner {
         state.transaction?.rollbacks = context.buffer.rollbacks
         state.declarations = nil
         state.reconsider()
+        replica.noteNewDeclarations()
         guard try connection.integer("PRAGMA schema_version") != catalog.schemaVersion else { return }
         // SQLite does not know that direct edits of its schema table were undone.
         try connection.execute("PRAGMA writable_schema = RESET")
@@ -287,37 +325,11 @@ struct DDLRunner {
     func finish() throws(StoreError) -> (records: CaptureBuffer, data: CaptureBuffer, pending: [String]) {
         pin()
         guard let transaction = state.transaction else { preconditionFailure("the transaction has changed the schema") }
-        if catalog.table(named: ClusterRecord.table) != nil {
-            try ClusterRecordTable.checkGrowth(of: .schema, from: transaction.usage, connection)
+        if transaction.addsDefinitions, catalog.table(named: ClusterRecord.table) != nil {
+            let remedy = ": drop the tables that you no longer need. They stop counting when db.drop_retention has passed"
+            try ClusterRecordTable.checkGrowth(of: .schema, from: transaction.usage, connection, remedy: remedy)
         }
         let translated = try CaptureTranslator(replica, transaction)
-        let applier = DeclarationApplier(replica: replica, goal: SchemaGoal(try replica.declarations()))
-        var pending: [String] = []
-        for id in BytewiseSet(transaction.tables).sorted() {
-            guard let table = catalog.table(onWire: id), let current = table.declaration, let target = applier.target(of: table),
-                current != target
-            else { continue }
-            pending.append(id)
-            try checkWrites(translated.data.events.filter { $0.table == table.place }, current, target)
-        }
-        return (translated.records, translated.data, pending)
-    }
-
-    /// A large table keeps a part of its old definition until the rebuild ends. Its rows may be written only if that makes no difference.
-    private func checkWrites(_ events: [CaptureBuffer.Event], _ current: DeclaredTable, _ target: DeclaredTable) throws(StoreError) {
-        guard !events.isEmpty else { return }
-        let inserts = events.contains { $0.kind == .insert }
-        func essentials(_ table: DeclaredTable) -> DeclaredTable {
-            var table = table
-            table.indexes.removeAll { !$0.isUnique }
-            table.columns.sort { Bytewise($0.id) < Bytewise($1.id) }
-            for place in table.columns.indices where !inserts { table.columns[place].defaultSQL = nil }
-            return table
-        }
-        guard essentials(current) != essentials(target) else { return }
-        throw StoreError(
-            StoreErrorDetail(.unsupported, table: target.name),
-            "table \(target.name) has more than \(options.smallTableRows) rows, so this change rebuilds it after the commit, and the same "
-                + "transaction cannot write to it: put the schema change and the writes into separate transactions")
+        return (translated.records, translated.data, try PostponedRebuilds(replica: replica).all().map(\.new.id))
     }
 }

@@ -17,7 +17,7 @@ struct DeclarationApplier {
     /// - Returns: the ids of the tables that still need a rebuild. They may include tables that had to give up a name.
     func apply(_ ids: [String], discarding discarded: [String] = []) throws(StoreError) -> [String] {
         try prepare()
-        let planner = try TablePlanner(replica, goal)
+        let planner = try TablePlanner(replica, goal, tables: ids.count)
         var plans = try planner.plans(for: ids, try SchemaTextEditor(connection)).filter { !discarded.containsBytewise($0.id) }
         plans += discarded.map { TablePlanner.Plan(id: $0, table: catalog.table(onWire: $0)) }
         let changes = plans.filter(\.isChange)
@@ -124,8 +124,9 @@ struct DeclarationApplier {
     }
 
     enum Pace {
-        /// To the end. If it refuses unfit rows, a row that the new definition rejects is an error. Otherwise its values are held.
-        case now(refusesUnfitRows: Bool)
+        /// To the end. A row that the new definition rejects is an error.
+        case now
+        /// The values of such a row are held.
         case oneStep
     }
 
@@ -139,9 +140,17 @@ struct DeclarationApplier {
             try record(to, of: table.id, replacing: table, hasNewRecords: from.columns != to.columns)
             try replica.reloadCatalog(changed: [table.id])
         }
-        guard case .now(let refusesUnfitRows) = pace else { return try rebuild.step(register: register) }
-        try rebuild.run(refusesUnfitRows: refusesUnfitRows, register: register)
+        guard pace == .now else { return try rebuild.step(register: register) }
+        try rebuild.run(register: register)
         return true
+    }
+
+    /// Throws if the online rebuild of a table lacks disk space or, if it tries the rows, would reject one of them.
+    func checkRebuild(_ id: String, triesRows: Bool) throws(StoreError) {
+        guard let table = catalog.table(onWire: id), let from = table.declaration, let to = target(of: table) else { return }
+        let rebuild = try TableRebuild(replica, table: table, from: from, to: to, indexName: to.physicalName(of:))
+        try rebuild.space.checkCopy()
+        if triesRows { try rebuild.tryRows() }
     }
 }
 

@@ -8,9 +8,11 @@ struct ExistingRowCheck {
     func checkNulls(from old: DeclaredTable?, to new: DeclaredTable?) throws(StoreError) {
         guard let old, let new, let table = replica.catalog.table(onWire: new.id) else { return }
         for column in new.columns where column.isNotNull && old.column(id: column.id)?.isNotNull == false {
-            guard table.declaration?.column(id: column.id) != nil, try hasRow(table, where: "\(quoted(column.name)) IS NULL") else {
-                continue
-            }
+            let isStored = table.declaration?.column(id: column.id) != nil
+            // A column that waits for a rebuild has its fill in every row. If it is generated, the rebuild rejects its NULLs.
+            guard isStored || column.generated == nil && column.fill == .null,
+                try hasRow(table, where: isStored ? "\(quoted(column.name)) IS NULL" : "1")
+            else { continue }
             throw StoreError(
                 StoreErrorDetail(.notNullViolation, table: new.name, column: column.name),
                 "column \(column.name) of table \(new.name) contains NULL values: update those rows first")

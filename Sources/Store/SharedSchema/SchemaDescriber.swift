@@ -33,18 +33,27 @@ struct SchemaDescriber {
     }
 
     func inCreationOrder() throws(StoreError) -> DeclaredSchema {
-        let tables = try inForce().schema.tables.map { (table: $0, number: catalog.table(named: $0.name)?.id ?? .max) }
+        let postponed = BytewiseDictionary(try PostponedRebuilds(replica: replica).all().map { ($0.new.id, $0.new) })
+        let tables = try inForce().schema.tables.map { (table: postponed[$0.id] ?? $0, number: catalog.table(named: $0.name)?.id ?? .max) }
         return DeclaredSchema(tables: tables.sorted { $0.number < $1.number }.map(\.table))
     }
 
     private func hash(of tables: [DeclaredTable]) -> UInt64 {
-        var sum = Fingerprint.zero
+        var (sum, outlines) = (Fingerprint.zero, BytewiseDictionary<(table: DeclaredTable, hash: Fingerprint)>())
         for table in tables where !table.isHidden && replica.options.builtIn.entry(named: table.name) == nil {
-            var hasher = Fingerprint.Hasher(seed: 0x7363_6865)
-            hasher.combine(Array(table.outline.utf8))
-            sum += hasher.finish()
+            let known = replica.shared.outlines[table.id].flatMap { $0.table == table ? $0.hash : nil }
+            let hash = known ?? Self.hash(of: table)
+            outlines[table.id] = (table, hash)
+            sum += hash
         }
+        replica.shared.outlines = outlines
         return sum.low
+    }
+
+    private static func hash(of table: DeclaredTable) -> Fingerprint {
+        var hasher = Fingerprint.Hasher(seed: 0x7363_6865)
+        hasher.combine(Array(table.outline.utf8))
+        return hasher.finish()
     }
 
     /// The replicated tables that are neither internal nor built in.
@@ -78,6 +87,8 @@ struct SchemaDescriber {
         }
         status.lost = replica.shared.lost ?? []
         status.undeclared = undeclared(declarations)
+        let (usage, kind) = (try ClusterRecordTable.usage(of: .schema, replica.connection), ClusterRecord.Kind.schema)
+        status.usedPercent = max(100 * usage.count / kind.countLimit, 100 * usage.bytes / kind.byteLimit)
         return status
     }
 

@@ -20,15 +20,17 @@ final class TablePlanner {
 
     private let replica: ReplicaState
     private let goal: SchemaGoal
-    private let listing: SchemaListing
+    /// Nil if so few tables are planned that each is looked up alone.
+    private let listing: SchemaListing?
     private let defaults = DefaultValues()
     /// An empty database in which SQLite checks definitions. It is opened on first use.
     private var scratch: Connection?
 
     private var connection: Connection { replica.connection }
 
-    init(_ replica: ReplicaState, _ goal: SchemaGoal) throws(StoreError) {
-        (self.replica, self.goal, listing) = (replica, goal, try SchemaListing(replica.connection))
+    /// - Parameter tables: about how many tables it will plan or describe.
+    init(_ replica: ReplicaState, _ goal: SchemaGoal, tables: Int) throws(StoreError) {
+        (self.replica, self.goal, listing) = (replica, goal, tables > 4 ? try SchemaListing(replica.connection) : nil)
     }
 
     deinit { scratch?.close() }
@@ -99,7 +101,8 @@ final class TablePlanner {
 
     /// A replicated table's shape, and the declaration that it has or would get.
     func describe(_ table: Table) throws(StoreError) -> (TableShape, DeclaredTable) {
-        guard let shape = try listing.shape(of: table.name), var current = table.declaration ?? DeclaredTable(describing: shape) else {
+        let found = if let listing { try listing.shape(of: table.name) } else { try connection.shape(of: table.name) }
+        guard let shape = found, var current = table.declaration ?? DeclaredTable(describing: shape) else {
             throw StoreError(
                 StoreErrorDetail(.unsupported, table: table.name), "the definition of table \(table.name) cannot be part of a shared schema"
             )
@@ -155,7 +158,7 @@ final class TablePlanner {
         throw StoreError(
             StoreErrorDetail(.unsupported, table: target.name),
             "table \(target.name) differs from its declaration in the primary key, STRICT, WITHOUT ROWID or a generated column, which "
-                + "cannot be changed: copy its rows into a new table, and drop it")
+                + "cannot be changed: stop its writers on all hosts, copy its rows into a new table, and drop it")
     }
 
     /// Lets SQLite check a definition, which an edit of `sqlite_schema` would not do. This node's SQLite may lack a function.

@@ -34,7 +34,7 @@ final class ReplicaState {
     var hasNewSchema = false
     /// Grows with everything that may change the cluster records: their own versions, deferred versions, repairs and snapshots.
     var clusterRecordRevision: UInt64 = 0
-    /// Grows with every reload of the catalog.
+    /// Grows with every reload of the catalog, and with `noteNewDeclarations`.
     private(set) var schemaRevision: UInt64 = 0
     let shared: SharedSchemaState
     /// Nil unless the engine has called `Store.watchClock`. The wall clock is then always trusted.
@@ -82,6 +82,7 @@ final class ReplicaState {
     func reloadCatalog(changed: Set<Int64>? = nil) throws(StoreError) {
         var unchanged: [Int64: TableDescription] = [:]
         if let changed { for table in catalog.tables where !changed.contains(table.id) { unchanged[table.id] = table.description } }
+        let previous = catalog
         catalog.dropStatements()
         connection.dropStatements()
         visibleSchemas.forget()
@@ -96,9 +97,17 @@ final class ReplicaState {
         schemaRevision += 1
         hasNewSchema = true
         context.recorder?.isReshaped = true
+        if let recorder = context.recorder, previous.isShared {
+            // A name that passes to another table changes all of its rows at once.
+            let replaced = previous.tables.filter { unchanged[$0.id] == nil && catalog.table(named: $0.name)?.id != $0.id }
+            recorder.noteIncomplete(tables: BytewiseSet(replaced.map(\.name)))
+        }
         context.schemaChanged(catalog)
         tally?.setCatalog(catalog)
     }
+
+    /// Makes sessions read the schema again after a change that the tables do not have yet.
+    func noteNewDeclarations() { schemaRevision += 1 }
 
     /// Disables triggers on this connection, so that the guards cost nothing. All stay enabled while a table is rebuilt, or if
     /// another program has created triggers.

@@ -29,6 +29,8 @@ final class SharedSchemaState {
 
     /// The last result of `SchemaDescriber.inForce`, and the revisions for which it holds.
     var inForce: (revision: UInt64, version: Int64, schema: DeclaredSchema, hash: UInt64)?
+    /// The hash of each table's outline, by id, with the declaration that it belongs to.
+    var outlines: BytewiseDictionary<(table: DeclaredTable, hash: Fingerprint)> = [:]
     /// The changes that lost; nil when they must be computed again.
     var lost: [SharedSchemaStatus.LostChange]?
 
@@ -55,6 +57,10 @@ struct SchemaTransaction {
     var layouts: [TableDescription] = []
     /// The ids of the tables whose declarations it has changed.
     var tables: [String] = []
+    /// The ids of those that were too large to be rebuilt at once. A later statement may have rebuilt them since.
+    var postponed: [String] = []
+    /// It has done more than drop and purge, which are exempt from the limits on the records.
+    var addsDefinitions = false
     /// `CaptureBuffer.rollbacks` after the last statement.
     var rollbacks: Int
     /// The size of the records before the transaction.

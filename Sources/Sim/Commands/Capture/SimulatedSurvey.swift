@@ -127,7 +127,7 @@ package struct SimulatedSurvey {
         let connection = try Connection.scratch()
         defer { connection.close() }
         connection.addBackportedFunctions()
-        try SchemaProbe.create(scenario.schema, in: connection)
+        try SchemaProbe.create(SchemaSeed(scenario.schema)?.plainFiles ?? scenario.schema, in: connection)
         let statement = try connection.prepareUncached(ClusterObservation.schemaQuery)
         var (rows, names): ([[Value]], [String]) = ([], [])
         while try statement.step() {

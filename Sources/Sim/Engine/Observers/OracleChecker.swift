@@ -96,14 +96,15 @@ final class OracleChecker {
             }
             guard losses.isWhole(table.name, at: host.index), let copy = try TableCopy(of: table.name, in: reader) else { continue }
             compared += 1
-            let keys = shape.keys.map(\.name)
+            // A table without a primary key has its rowid as the key.
+            let keys = shape.keys.isEmpty ? ["rowid"] : shape.keys.map(\.name)
             let checked = table.columns.indices.filter { column in
                 copy.has(table.columns[column]) && losses.isWhole(table.name, column: table.columns[column], at: host.index)
             }
             let columns = (keys + checked.map { table.columns[$0] }).map(WorkloadTable.quote).joined(separator: ", ")
             let cursor = try reader.prepare(Statement("SELECT \(columns) FROM \(WorkloadTable.quote(table.name))"))
             var rows: [(key: [Value], values: [Value])] = []
-            while let row = try cursor.next() { rows.append((Array(row.prefix(shape.keys.count)), Array(row.dropFirst(shape.keys.count)))) }
+            while let row = try cursor.next() { rows.append((Array(row.prefix(keys.count)), Array(row.dropFirst(keys.count)))) }
             let lost = try lostVersions(of: table.name, columns: table.columns, at: host, losses: losses)
             let difference = outcome.difference(
                 table: index, columns: checked, rows: rows,

@@ -65,9 +65,10 @@ extension FaultKind {
 }
 
 extension Scenario {
-    /// True if the nodes share their schema, because a fault runs DDL.
+    /// True if the nodes share their schema, because its files need that or a fault runs DDL.
     package var sharesSchema: Bool {
-        faults.contains { fault in fault.kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == fault.kind } }
+        seedsSchema
+            || faults.contains { fault in fault.kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == fault.kind } }
     }
 }
 

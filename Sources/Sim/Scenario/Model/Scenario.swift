@@ -43,6 +43,8 @@ public struct Scenario: Hashable, Sendable {
     package var probe: SchemaProbe?
     /// The rows that tables get during the warmup.
     package var initialRows: [InitialRows] = []
+    /// Only the shared schema accepts `schema`, so the nodes seed it from those files.
+    package var seedsSchema = false
 
     public enum Seeds: Hashable, Sendable {
         case range(from: UInt64, count: Int)

@@ -11,11 +11,15 @@ package struct SchemaProbe: Sendable {
     package let tables: [String]
     private let shapes: [WorkloadTable]
 
-    package init(_ schema: [SchemaFile]) throws(StoreError) {
-        self.schema = schema
-        template = try StoreTemplate(schema)
-        tables = template.tableNames
-        shapes = try Self.examine(schema, tables)
+    /// Only the shared schema accepts the files. The template is then empty, and each store seeds its tables.
+    package let isSeed: Bool
+
+    package init(_ schema: [SchemaFile], acceptsSeed: Bool = false) throws(StoreError) {
+        let seed = acceptsSeed ? try SchemaSeed(schema) : nil
+        (self.schema, isSeed) = (schema, seed != nil)
+        template = try StoreTemplate(isSeed ? [] : schema)
+        tables = seed?.plainFiles.flatMap(\.tableNames).sorted() ?? template.tableNames
+        shapes = try Self.examine(seed?.plainFiles ?? schema, tables)
     }
 
     /// Nil when there is no such table.

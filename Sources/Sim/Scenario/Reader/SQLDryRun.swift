@@ -17,9 +17,10 @@ final class SQLDryRun {
         options.guardsTables = false
         options.wallClock = { 0 }
         options.identity = ActorID(high: 0, low: 1)
+        (options.sharedSchema.isEnabled, options.sharedSchema.allowsLocalConstraints) = (probe.isSeed, probe.isSeed)
         self.probe = probe
         store = try Store(.memory(name: StoreLocation.uniqueName("rehearsal")), options: options)
-        _ = try store.applySchema(probe.schema)
+        _ = try probe.isSeed ? store.seedSharedSchema(probe.schema) : store.applySchema(probe.schema)
         reader = try store.makeReader()
     }
 

@@ -39,7 +39,11 @@ extension ScenarioReader {
     /// A cluster with a shared schema does not follow schema files.
     func validateSharedSchema(_ scenario: Scenario) throws(ScenarioError) {
         guard scenario.sharesSchema else { return }
-        let reason = "applies schema files, which the shared schema of ddl and random-ddl ignores: use a fault of kind ddl instead"
+        if scenario.seedsSchema, scenario.sharesVersions {
+            throw top.error("schema", "these tables need the shared schema, which topology.real_stores and preloaded rows do not support")
+        }
+        let user = scenario.seedsSchema ? "these tables" : "ddl and random-ddl"
+        let reason = "applies schema files, which the shared schema of \(user) ignores: use a fault of kind ddl instead"
         if let index = scenario.faults.firstIndex(where: { !$0.schemaFiles.isEmpty }) {
             throw source.error(at: [.key("fault"), .index(index), .key("kind")], "a fault of kind schema-change \(reason)")
         }

@@ -93,7 +93,7 @@ package struct ScenarioReader {
             links: links, node: node, nodeOverrides: overrides, schema: schema, workloads: workloads, faults: faults,
             checks: try readChecks(), rules: try readRules(), chaos: try readChaos(), swarm: try readSwarm(), tables: tables,
             file: source.file, probe: probes.first { $0.schema == schema })
-        scenario.initialRows = initialRows
+        (scenario.initialRows, scenario.seedsSchema) = (initialRows, (try? SchemaSeed(schema)) != nil)
         try dryRun(&scenario, &probes)
         try validate(scenario)
         try validateTogether(scenario)
@@ -208,7 +208,10 @@ package struct ScenarioReader {
             }
         }
         for fault in faults where !fault.schemaFiles.isEmpty {
-            do throws(StoreError) { _ = try probe(fault.schemaFiles, &probes) } catch {
+            do throws(StoreError) {
+                // The fault applies schema files, so their rules decide.
+                if try probe(fault.schemaFiles, &probes).isSeed { _ = try SchemaProbe(fault.schemaFiles) }
+            } catch {
                 throw top.error("fault", "the schema of fault \"\(fault.id)\" is refused: \(error)")
             }
         }
@@ -218,7 +221,7 @@ package struct ScenarioReader {
     /// Each schema is probed once.
     func probe(_ schema: [SchemaFile], _ probes: inout [SchemaProbe]) throws(StoreError) -> SchemaProbe {
         if let known = probes.first(where: { $0.schema == schema }) { return known }
-        probes.append(try SchemaProbe(schema))
+        probes.append(try SchemaProbe(schema, acceptsSeed: true))
         return probes[probes.count - 1]
     }
 

@@ -10,17 +10,18 @@ extension StarterScenario {
 
     /// - Parameter schema: at least one table, with each path as the scenario must name it.
     package init(name: String, schema: [SchemaFile]) throws(StoreError) {
-        let probe = try SchemaProbe(schema)
+        let probe = try SchemaProbe(schema, acceptsSeed: true)
         let store = try SQLDryRun(probe)
         let tables = probe.tables.compactMap(probe.shape)
         var sections = [
-            "[schema]\nfiles = [\(schema.map { TOMLText.quote($0.path) }.joined(separator: ", "))]",
+            (probe.isSeed ? "# These tables need db.schema = \"shared\", so the nodes run with a shared schema.\n" : "")
+                + "[schema]\nfiles = [\(schema.map { TOMLText.quote($0.path) }.joined(separator: ", "))]",
             "# Replace this SQL with your application's transactions. Each runs on a random node. {key} is one of the workload's\n"
                 + "# keys, {id} is a unique number, and {n: 1..100} would be a random number.",
         ]
         var rejecting: [String] = []
         for (index, table) in tables.prefix(Self.tablesMaximum).enumerated() {
-            let (sql, works) = Self.upsert(into: table, store)
+            let (sql, works) = Self.upsert(into: table, store, namesKey: probe.isSeed)
             let name = Self.isPlain(table.name) ? "write-\(table.name)" : "write-table-\(index + 1)"
             let workload = """
                 [[workload]]
@@ -42,22 +43,28 @@ extension StarterScenario {
     }
 
     /// An upsert with as many columns as the table's constraints accept. Each column is tried on an empty store.
-    private static func upsert(into table: WorkloadTable, _ store: SQLDryRun) -> (sql: String, works: Bool) {
+    ///
+    /// - Parameter namesKey: the conflict clause has a target, which it needs if the table has a local constraint.
+    private static func upsert(into table: WorkloadTable, _ store: SQLDryRun, namesKey: Bool) -> (sql: String, works: Bool) {
         func sql(_ cells: [(column: WorkloadTable.Column, value: String)]) -> String {
             let changed = cells.filter { $0.column.keyPosition == 0 }.map { identifier($0.column.name) }
             let update = changed.map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
+            let target = namesKey ? " (\(table.keys.map { identifier($0.name) }.joined(separator: ", ")))" : ""
+            let clause = table.keys.isEmpty ? "" : "ON CONFLICT\(target) DO \(changed.isEmpty ? "NOTHING" : "UPDATE SET \(update)")\n"
             return """
                 INSERT INTO \(identifier(table.name)) (\(cells.map { identifier($0.column.name) }.joined(separator: ", ")))
                 VALUES (\(cells.map(\.value).joined(separator: ", ")))
-                ON CONFLICT DO \(changed.isEmpty ? "NOTHING" : "UPDATE SET \(update)")
-
+                \(clause)
                 """
         }
         let required = store.requiredColumns(of: table.name)
-        var cells = (table.keys + table.values.filter { required.contains($0.name) }).map { (column: $0, value: values(for: $0)[0]) }
+        var named = table.keys + table.values.filter { required.contains($0.name) }
+        // A table without a primary key may need no column at all.
+        if named.isEmpty { named = Array(table.values.prefix(1)) }
+        var cells = named.map { (column: $0, value: values(for: $0)[0]) }
         let works = store.accepts(sql(cells))
         var added = 0
-        for column in table.values.prefix(WorkloadTable.valueColumnsMaximum) where !required.contains(column.name) {
+        for column in table.values.prefix(WorkloadTable.valueColumnsMaximum) where !named.contains(column) {
             guard added < columnsMaximum else { break }
             guard let value = values(for: column).first(where: { !works || store.accepts(sql(cells + [(column, $0)])) }) else { continue }
             cells.append((column, value))

@@ -14,6 +14,12 @@ extension Store {
         set { replica.shared.refusal = newValue }
     }
 
+    /// While the engine sets this, the store refuses to drop or convert data, and to change the schema and rows together.
+    package var isBehindPeers: Bool {
+        get { replica.shared.isBehind }
+        set { replica.shared.isBehind = newValue }
+    }
+
     /// A dropped table is purged only if its retention expired before this time, in milliseconds since 1970. A purge deletes the table on
     /// every node, so the engine advances the time only when this node cannot have missed a revert.
     package var purgeHorizon: Int64 {

@@ -314,12 +314,32 @@ def test_concurrent_changes(workspace: Workspace) -> None:
         other.terminate()
         if agent is second:
             agent.start()
-        agent.client().execute(f"INSERT INTO notes VALUES ({number}, 'same')", f"ALTER TABLE notes RENAME COLUMN text TO by_{agent.name}")
+        agent.client().execute(f"INSERT INTO notes VALUES ({number}, 'same')")
+        agent.client().execute(f"ALTER TABLE notes RENAME COLUMN text TO by_{agent.name}")
     first.start()
     wait_for_rollout(first)
     wait_for_content(agents, "the merged tables")
     status = schema_status(second)
     check_equal((len(status["lost"]), [each["keys"] for each in status["violations"]]), (1, [["0", "1"]]), "lost changes and violations")
+
+
+def test_migration_at_start(workspace: Workspace) -> None:
+    """A restarted host accepts only additions until it has caught up, so a migration that it retries copies every row."""
+    agents = first, second = cluster(workspace, 2, schema=NOTES)
+    wait_for_rollout(first)
+    second.terminate()
+    first.client().execute(*(f"INSERT INTO notes VALUES ({number}, 'missed')" for number in range(100)))
+    first.terminate()
+    second.start()
+    copy = ["CREATE TABLE new (id INTEGER PRIMARY KEY, text TEXT)", "INSERT INTO new SELECT * FROM notes"]
+    recipe = [*copy, "DROP TABLE notes", "ALTER TABLE new RENAME TO notes"]
+    for statements in (recipe, copy, ["ALTER TABLE notes DROP text"], ["ALTER TABLE notes ALTER text TYPE INTEGER"]):
+        answer = second.client().transact(statements)
+        check(answer.status == 503 and "not caught up" in answer.text, f"{statements}: {answer.text}")
+    second.client().execute("CREATE INDEX by_text ON notes (text)")
+    first.start()
+    wait_until(lambda: second.client().transact(recipe).status == 200, 60, "the migration is accepted")
+    wait_for_content(agents, "the copied rows", {"notes": (["id", "text"], sorted(f"({number}, 'missed')" for number in range(100)))})
 
 
 def test_failed_change(workspace: Workspace) -> None:

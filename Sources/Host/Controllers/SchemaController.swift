@@ -27,6 +27,8 @@ package final class SchemaController: Controller {
     /// Why the files could not be applied, or the schema could not be seeded.
     private var failure: Symptom?
     private var seedWaitsSince = Instant.zero
+    /// The last value of `Store.isBehindPeers`.
+    private var isBehind = false
 
     /// - Parameter hasAppliedFiles: false if the schema files were left until the node knows that its cluster has no shared schema.
     init(isEnabled: Bool, hasAppliedFiles: Bool) { (self.isEnabled, self.hasAppliedFiles) = (isEnabled, hasAppliedFiles) }
@@ -45,6 +47,7 @@ package final class SchemaController: Controller {
         case .started where !isEnabled:
             // A store follows its cluster's shared schema whatever the configuration says, but must not change it unchecked.
             refuse("set db.schema = \"shared\" on this host, and restart the agent", in: context)
+        case .started: noteLag(in: context)
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
@@ -85,10 +88,18 @@ package final class SchemaController: Controller {
             work(seeds: hasAppliedFiles, in: context)
         }
         if reason != refusal, context.settings.mutant != .gateOpen { refuse(reason, in: context) }
+        noteLag(in: context)
         if summary.isShared { failure = nil }
         // Health reports and removals change the decision too, and arrive without notice.
         guard !summary.isShared || reason != nil else { return }
         context.wake(self, at: context.now + Self.unseededInterval + .milliseconds(gate.peers.count))
+    }
+
+    private func noteLag(in context: any ControllerContext) {
+        let lags = !context.readiness.isReady && !context.readiness.isStandalone
+        guard lags != isBehind else { return }
+        isBehind = lags
+        context.write(.urgent) { store, _ in store.isBehindPeers = lags }
     }
 
     private func refuse(_ reason: String?, in context: any ControllerContext) {

@@ -16,12 +16,14 @@ struct RebuildSpace {
 
     /// Throws if the copy of the table and its new indexes cannot fit.
     func checkCopy() throws(StoreError) {
-        let copies = 1 + plan.newIndexes.count
+        // An index is first written as sorted runs, except in a table without rowids.
+        let indexCopies = plan.table.keying == .packedKey ? 1 : 2
+        let copies = 1 + indexCopies * plan.newIndexes.count
         guard let room = try room(), room < Int64(copies) * (try pages("page_count")) else { return }
         let indexed = plan.newIndexes.filter { $0.declaration.predicate == nil }.flatMap { $0.declaration.terms.compactMap(\.column) }
         let columns = plan.to.keyColumns + plan.commonColumns
         guard !columns.isEmpty else { return }
-        let weights = columns.map { column in Int64(1 + indexed.count { $0 === column.id }) }
+        let weights = columns.map { column in Int64(1 + indexCopies * indexed.count { $0 === column.id }) }
         let sizes = columns.map { "length(CAST(\(quoted($0.name)) AS BLOB))" }.joined(separator: ", ")
         let rows = try connection.prepareUncached("SELECT \(sizes) FROM \(quoted(plan.table.name)) LIMIT \(Self.measuredRows)")
         var needed: Int64 = 0

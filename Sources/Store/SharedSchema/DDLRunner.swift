@@ -138,6 +138,14 @@ struct DDLRunner {
         var edit = try inStore { () throws(DDLError) in try body(&after) }
         guard !edit.changes.isEmpty else { return edit }
         for id in edit.tables where isByClient { try checkChange(from: before.table(id: id), to: after.table(id: id), in: after) }
+        for id in edit.tables where state.isBehind {
+            guard let old = before.table(id: id), let new = after.table(id: id) else { continue }
+            if TableRedefinition(from: old, to: new).discardsData { throw Self.behind("drop or convert data") }
+        }
+        // A rebuild that an earlier transaction has caused is no reason to refuse this one.
+        let waiting = edit.tables.filter {
+            catalog.table(onWire: $0)?.declaration != before.table(id: $0) && state.transaction?.tables.containsBytewise($0) != true
+        }
         try write(edit.changes)
         state.declarations = after
         state.transaction?.tables += edit.tables
@@ -152,6 +160,7 @@ struct DDLRunner {
         let rows = ExistingRowCheck(replica: replica)
         for id in edit.tables { try rows.checkNulls(from: before.table(id: id), to: after.table(id: id)) }
         for id in unfinished where edit.tables.containsBytewise(id) {
+            if !waiting.containsBytewise(id), after.table(id: id)?.isHidden == false { try applier.checkSpace(id) }
             edit.notices += try rebuildOrPostpone(id, from: before.table(id: id), to: after.table(id: id), applier)
         }
         for id in edit.tables { try rows.checkConstraints(from: before.table(id: id), to: after.table(id: id)) }
@@ -168,7 +177,7 @@ struct DDLRunner {
             _ = try applier.rebuild(id, .now)
             return isLarge ? [Self.blockingNotice(new.name, "its constraints must be checked")] : []
         }
-        if !new.isHidden { try applier.checkRebuild(id, triesRows: TableRedefinition(from: checked, to: new).mayRejectRows) }
+        if !new.isHidden, TableRedefinition(from: checked, to: new).mayRejectRows { try applier.pendingRebuild(id)?.tryRows() }
         if state.transaction?.postponed.containsBytewise(id) == false { state.transaction?.postponed.append(id) }
         replica.noteNewDeclarations()
         return ["table \(new.name) is rebuilt in the background after the commit, unless a later statement of this transaction uses it"]
@@ -214,6 +223,14 @@ struct DDLRunner {
             reason = "this node has not received the whole shared schema yet: try again when it has synced"
         }
         if let reason { throw StoreError(StoreErrorDetail(.notPossibleNow), reason) }
+    }
+
+    /// A host that lacks rows would copy or convert only some of them, and would repeat a migration that another host has recorded.
+    private static func behind(_ action: String) -> StoreError {
+        StoreError(
+            StoreErrorDetail(.notPossibleNow),
+            "this host has not caught up since it started, so it cannot \(action) yet: retry when it is ready, or use another host. If "
+                + "its peers stay unreachable, remove them or set gossip.strict_readiness = false")
     }
 
     private func tableOfIndex(_ index: String?) throws(StoreError) -> String? {
@@ -330,6 +347,9 @@ struct DDLRunner {
             try ClusterRecordTable.checkGrowth(of: .schema, from: transaction.usage, connection, remedy: remedy)
         }
         let translated = try CaptureTranslator(replica, transaction)
+        if state.isBehind, !translated.records.isEmpty, !translated.data.isEmpty {
+            throw Self.behind("change the schema and rows in one transaction")
+        }
         return (translated.records, translated.data, try PostponedRebuilds(replica: replica).all().map(\.new.id))
     }
 }

@@ -145,12 +145,16 @@ struct DeclarationApplier {
         return true
     }
 
-    /// Throws if the online rebuild of a table lacks disk space or, if it tries the rows, would reject one of them.
-    func checkRebuild(_ id: String, triesRows: Bool) throws(StoreError) {
-        guard let table = catalog.table(onWire: id), let from = table.declaration, let to = target(of: table) else { return }
-        let rebuild = try TableRebuild(replica, table: table, from: from, to: to, indexName: to.physicalName(of:))
-        try rebuild.space.checkCopy()
-        if triesRows { try rebuild.tryRows() }
+    /// The rebuild that a table needs; nil if it has no declaration.
+    func pendingRebuild(_ id: String) throws(StoreError) -> TableRebuild? {
+        guard let table = catalog.table(onWire: id), let from = table.declaration, let to = target(of: table) else { return nil }
+        return try TableRebuild(replica, table: table, from: from, to: to, indexName: to.physicalName(of:))
+    }
+
+    /// Throws if a table is large, and the disk has no space to rebuild it.
+    func checkSpace(_ id: String) throws(StoreError) {
+        guard let table = catalog.table(onWire: id), try replica.size(of: table) == .large else { return }
+        try pendingRebuild(id)?.space.checkCopy()
     }
 }
 

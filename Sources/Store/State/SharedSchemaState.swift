@@ -34,6 +34,9 @@ final class SharedSchemaState {
     /// The changes that lost; nil when they must be computed again.
     var lost: [SharedSchemaStatus.LostChange]?
 
+    /// See `Store.isBehindPeers`.
+    var isBehind = false
+
     init(isActive: Bool) { self.isActive = isActive }
 
     var hasWork: Bool { isDue || !rebuilding.isEmpty || mayHaveWrites }

@@ -327,8 +327,9 @@ def test_migration_at_start(workspace: Workspace) -> None:
     """A restarted host accepts only additions until it has caught up, so a migration that it retries copies every row."""
     agents = first, second = cluster(workspace, 2, schema=NOTES)
     wait_for_rollout(first)
+    second.client().execute("INSERT INTO notes VALUES (0, 'row')")
     second.terminate()
-    first.client().execute(*(f"INSERT INTO notes VALUES ({number}, 'missed')" for number in range(100)))
+    first.client().execute(*(f"INSERT INTO notes VALUES ({number}, 'row')" for number in range(1, 100)))
     first.terminate()
     second.start()
     copy = ["CREATE TABLE new (id INTEGER PRIMARY KEY, text TEXT)", "INSERT INTO new SELECT * FROM notes"]
@@ -338,8 +339,9 @@ def test_migration_at_start(workspace: Workspace) -> None:
         check(answer.status == 503 and "not caught up" in answer.text, f"{statements}: {answer.text}")
     second.client().execute("CREATE INDEX by_text ON notes (text)")
     first.start()
-    wait_until(lambda: second.client().transact(recipe).status == 200, 60, "the migration is accepted")
-    wait_for_content(agents, "the copied rows", {"notes": (["id", "text"], sorted(f"({number}, 'missed')" for number in range(100)))})
+    wait_until(lambda: second.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready")
+    second.client().execute(*recipe)
+    wait_for_content(agents, "the copied rows", {"notes": (["id", "text"], sorted(f"({number}, 'row')" for number in range(100)))})
 
 
 def test_failed_change(workspace: Workspace) -> None:

@@ -25,7 +25,7 @@ package final class AvailabilityController: Controller {
     /// The previous run left a member list, which is complete until it can be compared with a peer's.
     private var hadMembers: Bool
     private var storedMark: SyncMark?
-    private var announced: (hasSynced: Bool, isCurrent: Bool)?
+    private var announced: (hasSynced: Bool, isCurrent: Bool, isReady: Bool)?
     private var isTimerSet = false
     private var hasLoggedCatchUp = false
     private var hasLoggedSchema = false
@@ -187,8 +187,8 @@ package final class AvailabilityController: Controller {
     }
 
     private func announceReadiness(in context: any ControllerContext) {
-        if let announced, announced == (readiness.hasSynced, readiness.isCurrent) { return }
-        announced = (readiness.hasSynced, readiness.isCurrent)
+        if let announced, announced == (readiness.hasSynced, readiness.isCurrent, readiness.isReady) { return }
+        announced = (readiness.hasSynced, readiness.isCurrent, readiness.isReady)
         context.announce(.readinessChanged)
     }
 

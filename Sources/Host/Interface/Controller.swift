@@ -34,7 +34,7 @@ package enum ControllerInput {
     case evidenceChanged
     /// The service registry reports on this host's checks.
     case ownChecks(OwnChecks)
-    /// `ReadinessTracker.hasSynced` or `isCurrent` has changed. The new `Availability` is published afterwards.
+    /// `ReadinessTracker.hasSynced`, `isCurrent` or `isReady` has changed. The new `Availability` is published afterwards.
     case readinessChanged
     case schemaChanged(SchemaSummary)
     /// A reload has applied the schema files.

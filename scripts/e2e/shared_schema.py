@@ -326,18 +326,18 @@ def test_concurrent_changes(workspace: Workspace) -> None:
 def test_migration_at_start(workspace: Workspace) -> None:
     """A restarted host accepts only additions until it has caught up, so a migration that it retries copies every row."""
     agents = first, second = cluster(workspace, 2, schema=NOTES)
-    wait_for_rollout(first)
+    wait_until(lambda: schema_status(second)["shared"], 60, "the schema is seeded", 0.1)
     second.client().execute("INSERT INTO notes VALUES (0, 'row')")
     second.terminate()
     first.client().execute(*(f"INSERT INTO notes VALUES ({number}, 'row')" for number in range(1, 100)))
     first.terminate()
     second.start()
+    wait_until(lambda: second.client().transact(["CREATE INDEX by_text ON notes (text)"]).status == 200, 60, "an addition is accepted", 0.1)
     copy = ["CREATE TABLE new (id INTEGER PRIMARY KEY, text TEXT)", "INSERT INTO new SELECT * FROM notes"]
     recipe = [*copy, "DROP TABLE notes", "ALTER TABLE new RENAME TO notes"]
     for statements in (recipe, copy, ["ALTER TABLE notes DROP text"], ["ALTER TABLE notes ALTER text TYPE INTEGER"]):
         answer = second.client().transact(statements)
         check(answer.status == 503 and "not caught up" in answer.text, f"{statements}: {answer.text}")
-    second.client().execute("CREATE INDEX by_text ON notes (text)")
     first.start()
     wait_until(lambda: second.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready")
     second.client().execute(*recipe)

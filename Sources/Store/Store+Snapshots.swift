@@ -50,7 +50,7 @@ extension Store {
     private func assess() throws(StoreError) -> SnapshotEstimate {
         let builtIn = options.builtIn
         let shape = catalog.snapshotShape { builtIn.entry(named: $0)?.isOriginal != false }
-        var facts = SnapshotEstimate(shape: shape, freeSpace: SpoolBytes.freeSpace(beside: location))
+        var facts = SnapshotEstimate(shape: shape, freeSpace: FileOperations.freeSpace(beside: location))
         if replica.shared.isActive { facts.otherShapes = [SnapshotSchema.shape] }
         guard !builtIn.isEmpty else { return facts }
         let without = catalog.snapshotShape { builtIn.entry(named: $0) == nil }

@@ -42,7 +42,7 @@ struct ManyTablesTests {
             "CREATE TABLE t# (id TEXT NOT NULL PRIMARY KEY, a)", "DROP TABLE IF EXISTS t#",
         ])
     func loads(definition: String) throws {
-        let counts = try [2, 8].map { try schemaLoads(tables: $0) { definition.replacing("#", with: "\($0)") } }
+        let counts = try [8, 16].map { try schemaLoads(tables: $0) { definition.replacing("#", with: "\($0)") } }
         #expect(counts[0] > 0 && counts[0] == counts[1])
     }
 }

@@ -8,7 +8,8 @@ import Testing
 
 @Suite struct SchemaSeedTests {
     private static let statements = [
-        "CREATE TABLE notes (id INTEGER PRIMARY KEY ANNOTATE 'a' 'it''s', text TEXT NOT NULL ANNOTATE 'a' '1' ANNOTATE 'b' '2') ANNOTATE 't' '3'",
+        "CREATE TABLE notes (id INTEGER PRIMARY KEY ANNOTATE 'a' 'it''s', text TEXT NOT NULL ANNOTATE 'a' '1' ANNOTATE 'b' '2')"
+            + " ANNOTATE 't' '3'",
         "CREATE TABLE log (line TEXT UNIQUE ANNOTATE 'u' '4', note INTEGER REFERENCES notes ANNOTATE 'f' '5')",
         "CREATE INDEX by_text ON notes (text) ANNOTATE 'i' '6'",
     ]

@@ -108,7 +108,7 @@ extension Simulation {
         mirror(at: host, isStarting: true)
         deliver(.started, to: host)
         if agents != nil { scheduleListeners(at: host) }
-        if scenario.seedsSchema, agents == nil { seedSchema(at: host) }
+        if scenario.seedsSchema, agents == nil { host.seedSchema(in: self) }
         if sharedSchema != nil { scheduleSchemaWork(of: host) }
         scheduleTurn(at: host)
         if host.settings.machine.reportsHealth { scheduleHealthReport(at: host) }

@@ -37,16 +37,6 @@ extension Simulation {
         host.isSchemaWorkScheduled = false
     }
 
-    /// Seeds the schema on a node that runs no `SchemaController`, so that it has the tables from its start as with schema files.
-    func seedSchema(at host: SimulatedHost) {
-        guard let process = host.process, let store = process.store, !store.isSchemaShared else { return }
-        do throws(StoreError) {
-            committed(try store.seedSharedSchema(scenario.schema).adoption?.chunks ?? [], process, at: host)
-        } catch {
-            noteFailure(of: error, at: host, "seeding")
-        }
-    }
-
     private func noteSchema(of store: Store, at host: SimulatedHost) {
         guard changesSchemas, sharedSchema == nil else { return }
         losses.note(
@@ -85,5 +75,17 @@ extension Simulation {
     func isRefusedForSchema(_ error: StoreError) -> Bool {
         guard changesSchemas, case .sqlite(_, let message, _) = error else { return false }
         return message.hasPrefix("no such table") || message.hasPrefix("no such column") || message.contains("has no column named")
+    }
+}
+
+extension SimulatedHost {
+    /// Seeds the schema on a node that runs no `SchemaController`, so that it has the tables from its start as with schema files.
+    func seedSchema(in simulation: Simulation) {
+        guard let process, let store = process.store, !store.isSchemaShared else { return }
+        do throws(StoreError) {
+            simulation.committed(try store.seedSharedSchema(simulation.scenario.schema).adoption?.chunks ?? [], process, at: self)
+        } catch {
+            simulation.noteFailure(of: error, at: self, "seeding")
+        }
     }
 }

@@ -3,6 +3,13 @@ import Glibc
 
 /// The file operations for backups and rescue copies that SQLite does not provide.
 enum FileOperations {
+    /// The free space on the file system of a database.
+    static func freeSpace(beside location: StoreLocation) -> UInt64 {
+        guard case .file(let path) = location else { return UInt64(UInt32.max) }
+        var status = statvfs()
+        return statvfs(directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
+    }
+
     /// The size of a file; nil when it does not exist.
     static func size(_ path: String) -> Int64? {
         var status = stat()

@@ -47,7 +47,7 @@ struct RebuildSpace {
         guard !replica.options.simulated, let path = sqlite3_db_filename(connection.handle, "main"), stat(path, &file) == 0 else {
             return nil
         }
-        let free = Int64(clamping: SpoolBytes.freeSpace(beside: .file(String(cString: path))))
+        let free = Int64(clamping: FileOperations.freeSpace(beside: .file(String(cString: path))))
         // New pages that are only in the WAL take their space again at the next checkpoint.
         let owed = max(0, try pages("page_count") - Int64(file.st_size))
         return free - owed - replica.options.sharedSchema.rebuildReserve + (try pages("freelist_count"))
@@ -62,7 +62,7 @@ struct RebuildSpace {
     private var lack: StoreError {
         StoreError(
             StoreErrorDetail(.notPossibleNow, table: plan.table.name),
-            "the disk is too full to rebuild table \(plan.table.name), which needs space for a copy of it and of its new indexes: free up space"
+            "the disk is too full to rebuild table \(plan.table.name), which needs space for a copy and for new indexes: free up space"
         )
     }
 }

@@ -3,8 +3,8 @@ import PatinaCore
 /// Translates the rows that a transaction captured before and between its schema changes to the tables that it ends with.
 ///
 /// The values of a changed table are read from its final rows, because a rebuild may have converted them or added columns. Only a cell's
-/// last write keeps its value in a version, so peers get the same rows. They do not get the values from before a drop or a conversion, which
-/// only a revert needs.
+/// last write keeps its value in a version, so peers get the same rows. They do not get the values from before a drop or a conversion,
+/// which only a revert needs.
 struct CaptureTranslator {
     /// The changes to the cluster records.
     private(set) var records: CaptureBuffer

@@ -39,9 +39,8 @@ struct TableRedefinition {
 
     /// Whether it drops the table or a column with values of its own, or converts such values.
     var discardsData: Bool {
-        !old.isHidden
-            && (new.isHidden
-                || old.replicatedColumns.contains { column in new.column(id: column.id).map(new.affinity(of:)) != old.affinity(of: column) })
+        guard !old.isHidden else { return false }
+        return new.isHidden || old.replicatedColumns.contains { new.column(id: $0.id).map(new.affinity(of:)) != old.affinity(of: $0) }
     }
 
     /// Whether a statement can tell the two apart. It cannot if they differ only in indexes that make queries faster.

@@ -77,7 +77,7 @@ final class IncomingSnapshot {
     }
 
     private func stageRows(_ head: SnapshotManifest, _ target: SnapshotTransaction) throws(StoreError) {
-        guard SpoolBytes.freeSpace(beside: location) >= Self.spareSteps * target.replica.options.scale.snapshotStepBytes else {
+        guard FileOperations.freeSpace(beside: location) >= Self.spareSteps * target.replica.options.scale.snapshotStepBytes else {
             throw .snapshotRefused("the disk is nearly full")
         }
         let (connection, known) = (target.replica.connection, stages[waiting.table])

@@ -92,7 +92,7 @@ package final class SnapshotExporter {
     private func facts(about wants: [ReadRequest.Want], _ clocks: ClockTables) throws(StoreError) -> SnapshotEstimate {
         try clocks.checkSnapshotPreconditions()
         let connection = clocks.connection
-        var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, freeSpace: SpoolBytes.freeSpace(beside: location))
+        var facts = SnapshotEstimate(shape: clocks.catalog.snapshotShape, freeSpace: FileOperations.freeSpace(beside: location))
         if !builtIn.isEmpty { facts.otherShapes = [clocks.catalog.snapshotShape(besides: builtIn)] }
         if clocks.catalog.isShared { facts.otherShapes.append(SnapshotSchema.shape) }
         let pages = try connection.integer("PRAGMA page_count") - connection.integer("PRAGMA freelist_count")

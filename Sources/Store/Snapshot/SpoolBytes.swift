@@ -24,13 +24,6 @@ final class SpoolBytes {
 
     deinit { closeFile() }
 
-    /// The free space on the file system that would hold the file.
-    static func freeSpace(beside location: StoreLocation) -> UInt64 {
-        guard case .file(let path) = location else { return UInt64(UInt32.max) }
-        var status = statvfs()
-        return statvfs(FileOperations.directory(of: path), &status) == 0 ? UInt64(status.f_bavail) &* UInt64(status.f_frsize) : 0
-    }
-
     func append(_ bytes: [UInt8]) throws(StoreError) {
         parts.append((count, bytes))
         count += UInt64(bytes.count)

@@ -40,7 +40,7 @@ extension SwarmFeature {
             let damage = draw.has("tombstones") ? "change" : draw.pick("change", "delete")
             draw.fault("foreign-write", [("select", "node:0"), ("does", damage), ("at", "heal + 45s")])
             // A pass of the audit takes a sync session for each table, and DDL creates many.
-            draw.drain(for: .seconds(draw.has("shared-schema") ? 300 : 180))
+            draw.drain(for: .seconds(draw.has("shared-schema") || draw.has("dropped-tables") ? 300 : 180))
             // Until an audit has repaired them, the rows do not match their bookkeeping.
             draw.lift(.always(.bookkeepingMatchesRows), .always(.eventsMatchQuery))
         },

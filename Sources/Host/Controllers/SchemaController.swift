@@ -166,10 +166,15 @@ package final class SchemaController: Controller {
         if let first = summary.undeclared.first, !summary.isChanging {
             let more = summary.undeclared.count > 1 ? " and \(summary.undeclared.count - 1) more" : ""
             let text = "this host has \(first)\(more), which the shared schema does not declare, so other hosts cannot apply writes there: "
-            symptoms.append(Symptom(.unapplied, text + "see `patina schema status`", about: "undeclared"))
+            symptoms.append(Symptom(.unapplied, text + "see `patina schema status`", about: Symptom.undeclaredSubject))
         }
         return symptoms
     }
+}
+
+extension Symptom {
+    /// A host has a table or column that the shared schema lacks, and so has rows that other hosts lack.
+    package static let undeclaredSubject = "undeclared"
 }
 
 extension ControllerContext {

@@ -42,7 +42,9 @@ final class AgentFindings {
             if symptom.subject.hasPrefix(Symptom.identitiesSubject) { reports[.repeatedIdentities, default: [:]][host.index] = clock.now }
             if symptom.subject == Symptom.lateKeysSubject { reports[.purgedKeys, default: [:]][host.index] = clock.now }
             if symptom.subject.hasPrefix(Symptom.lostRevertSubject) { reports[.lostSchemaChange, default: [:]][host.index] = clock.now }
-            if symptom.kind == .differingRows { reports[.differingRows, default: [:]][host.index] = clock.now }
+            if symptom.kind == .differingRows || symptom.subject == Symptom.undeclaredSubject {
+                reports[.differingRows, default: [:]][host.index] = clock.now
+            }
         }
         // An agent reports open rows and paused tables too.
         if !process.node.auditStatus.unresolved.isEmpty || process.store?.isPausing == true {

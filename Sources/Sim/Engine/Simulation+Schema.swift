@@ -44,10 +44,12 @@ extension Simulation {
     }
 
     /// Schedules one step of the store's background schema work.
-    func scheduleSchemaWork(of host: SimulatedHost) {
+    ///
+    /// - Parameter hasFailed: the last step found the disk full. A retry without a pause would be a busy loop.
+    func scheduleSchemaWork(of host: SimulatedHost, hasFailed: Bool = false) {
         guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isSchemaWorkScheduled else { return }
         host.isSchemaWorkScheduled = true
-        let turn = store.needsUpkeep ? write(at: host) : clock.now + Self.resumptionPollInterval
+        let turn = store.needsUpkeep && !hasFailed ? write(at: host) : clock.now + Self.resumptionPollInterval
         timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 
@@ -66,7 +68,8 @@ extension Simulation {
             scheduleTurn(at: host)
         } catch {
             noteFailure(of: error, at: host, "upkeep")
-            guard host.processID == processID, host.isUp, error.isOutOfSpace else { return }
+            if host.processID == processID, host.isUp, error.isOutOfSpace { scheduleSchemaWork(of: host, hasFailed: true) }
+            return
         }
         scheduleSchemaWork(of: host)
     }

@@ -38,6 +38,7 @@ package final class ControllerSet: ControllerContext {
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
             controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
         }
+        if settings.store.sharedSchema.isEnabled { controllers.append(MigrationController()) }
         if let standings = availability.standings { controllers.append(standings) }
         all = controllers.map { ($0, nil) }
     }

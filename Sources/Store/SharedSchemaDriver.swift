@@ -81,24 +81,40 @@ struct SharedSchemaDriver {
         return results
     }
 
-    /// Ends a transaction with DDL. Its records become a version of their own, because peers merge those ahead of everything else.
+    /// Ends a transaction with DDL. Its records come first in its version. Release 0.5.0 needs them in a version of their own.
     func finishSchemaChanges(_ flush: () throws(StoreError) -> TransactionOutcome) throws(StoreError) -> TransactionOutcome {
-        let (records, data, pending) = try DDLRunner(replica).finish()
+        let end = try MigrationCommit(replica).prepare()
         // The commit then ends the `SchemaTransaction`.
         replica.hasNewSchema = true
-        context.buffer = records
+        context.recorder?.noteIncomplete(tables: end.writtenTables)
+        context.buffer = end.first
         var outcome = try flush()
-        if !data.isEmpty {
+        if let rows = end.second {
             let declarations = outcome
             store.localVersions.committed(declarations)
-            (context.buffer, context.isFlushed) = (data, false)
-            context.recorder?.noteIncomplete(tables: BytewiseSet(data.events.map { replica.catalog.tables[$0.table].name }))
+            (context.buffer, context.isFlushed) = (rows, false)
             outcome = try flush()
             outcome.chunks = declarations.chunks + outcome.chunks
             if outcome.version == nil { (outcome.version, outcome.timestamp) = (declarations.version, declarations.timestamp) }
         }
-        outcome.pendingTables = pending
+        outcome.pendingTables = try PostponedRebuilds(replica: replica).all().map(\.new.id)
+        if !end.notices.isEmpty {
+            if outcome.results.isEmpty { outcome.results = [StatementResult(rowsAffected: 0, duration: .zero)] }
+            outcome.results[outcome.results.count - 1].notices += end.notices
+        }
         return outcome
+    }
+
+    /// Throws if a client's transaction has written a table that another host is migrating.
+    @inline(never)
+    func checkHeldTables() throws(StoreError) {
+        for counts in WriteLog.counts(of: context.buffer.events) {
+            let pinned = counts.table - CaptureBuffer.firstPinned
+            guard let table = pinned < 0 ? replica.catalog.tables[counts.table].description : replica.shared.transaction?.layouts[pinned],
+                replica.shared.heldTables.contains(folded(table.wireID))
+            else { continue }
+            throw .heldByMigration
+        }
     }
 
     /// Prepares the reload of the in-memory state after a rollback. Returns true if the transaction had DDL.
@@ -111,6 +127,9 @@ struct SharedSchemaDriver {
 
     // MARK: Background work
 
+    /// The most versions whose unseen writes one step deletes.
+    private static let deletedVersions = 4_096
+
     /// Takes the next step of `upkeep` that writes a local version or expires an archive. Returns the version's chunks.
     func writeForSharedSchema() throws(StoreError) -> [Chunk] {
         // After a failure, the next pass of the maintenance tries again.
@@ -118,11 +137,13 @@ struct SharedSchemaDriver {
         let (declarations, restorer) = (try replica.declarations(), ColumnRestorer(replica: replica))
         guard declarations.isShared else { return [] }
         let (expiry, jobs) = (DropExpiry(replica: replica, declarations: declarations), try restorer.jobs())
-        let (archives, tables, pruning) = (try expiry.archives(besides: jobs), expiry.tables, try expiry.historyPruning())
-        let job = jobs.first { restorer.isReady($0, declarations) }
+        let (archives, tables, pruning) = (try expiry.archives(besides: jobs), try expiry.tables(), try expiry.historyPruning())
+        let job = jobs.first { restorer.isReady($0, declarations) && !replica.shared.heldTables.contains($0.table) }
         // Release 0.5.0 kept the records of purged tables, and a concurrent change can add more.
         let purges = !tables.isEmpty || replica.shared.refusal == nil && !declarations.obsoleteRecords.isEmpty
-        guard job != nil || !archives.isEmpty || purges || !pruning.isEmpty else { return [] }
+        let settled = try UnseenWrites(replica: replica).groups().settled.prefix(Self.deletedVersions)
+        guard job != nil || !archives.isEmpty || purges || !pruning.isEmpty || !settled.isEmpty else { return [] }
+        defer { replica.shared.unseen = nil }
         let outcome = try changeSchema { runner throws(StoreError) in
             if let job {
                 try restorer.step(job, rows: ColumnRestorer.stepRows)
@@ -131,8 +152,10 @@ struct SharedSchemaDriver {
                 replica.schemaWork.mayHaveCleanup = true
             } else if purges {
                 try runner.purge(tables)
-            } else {
+            } else if !pruning.isEmpty {
                 try runner.write(pruning)
+            } else {
+                try UnseenWrites(replica: replica).delete(settled)
             }
             return []
         }
@@ -167,5 +190,31 @@ struct SharedSchemaDriver {
                 + "the configuration, or apply them with `patina schema apply`"
         ]
         return report
+    }
+}
+
+/// Lets merges change the tables of a store.
+struct SharedSchemaFollower: DeclarationFollower {
+    unowned let store: Store
+
+    var mayChangeTables: Bool { !store.isTakingSharedSnapshot }
+
+    func follow(_ declarations: SchemaDeclarations, tables: BytewiseSet, written: BytewiseSet) throws(StoreError) {
+        let replica = store.replica
+        replica.context.setCapturing(false)
+        try SchemaEditor(replica).create(.clusterRecords, OpenTransaction())
+        let (applier, due) = (
+            DeclarationApplier(replica: replica, goal: SchemaGoal(declarations)),
+            replica.pendingTables(declarations).filter(tables.contains)
+        )
+        guard !due.isEmpty else { return }
+        for id in try applier.apply(due) where tables.contains(id) {
+            guard let table = replica.catalog.table(onWire: id), let current = table.declaration, let target = applier.target(of: table)
+            else { continue }
+            // As on the host that ran the DDL, a large table is rebuilt online unless the transaction's rows depend on it.
+            let isNeeded = written.contains(id) && TableRedefinition(from: current, to: target).affectsRows
+            if !isNeeded, try replica.size(of: table) == .large { continue }
+            while try !applier.rebuild(id, .oneStep) {}
+        }
     }
 }

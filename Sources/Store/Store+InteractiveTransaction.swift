@@ -27,7 +27,7 @@ package struct InteractiveTransaction {
 
 extension Store {
     /// Commits what `body` runs as one transaction, or rolls it back if `body` throws. It shares no commit and is never run again, because
-    /// the client has seen its results. The outcome has no statement results.
+    /// the client has seen its results. The outcome has no statement results, except for one that carries notices.
     package func transactInteractively(
         by bearer: Bearer?, _ body: (InteractiveTransaction) throws(StoreError) -> Void
     ) throws(StoreError) -> TransactionOutcome {
@@ -40,6 +40,7 @@ extension Store {
                 let transaction = InteractiveTransaction(store: self)
                 try body(transaction)
                 guard transaction.isOpen else { throw .interrupted }
+                if replica.shared.isHolding { try sharedSchema.checkHeldTables() }
                 return try finishCapture([], since: mark)
             }
         }

@@ -18,9 +18,13 @@ extension Store {
                 return false
             case .vacuum:
                 replica.shared.retryLater()
+                if replica.shared.mergeFailure.take() != nil { replica.schemaWork.schemaChanged() }
                 try replica.saveClockDoubtIfDue(self)
                 return try pruneWriteLog() ? true : Vacuum.step(connection)
             case .ledger:
+                if replica.shared.mergeFailure?.isPassing == true, replica.shared.mergeFailure.take() != nil {
+                    replica.schemaWork.schemaChanged()
+                }
                 try writePostponedRanges()
                 return false
             }

@@ -45,15 +45,17 @@ extension Store {
     {
         let (chunks, empties) = (group.chunks, group.empties)
         var (isPostponed, isFoundByRows) = (false, false)
-        let result = try write(changesMemory: true) { () throws(StoreError) in
+        let result = try batch.write(self) { batch throws(StoreError) in
             context.stopCapturing()
             let before = connection.writtenRows
+            try batch.prepareSchema(for: chunks, deferred: try batch.deferredVersions(requiredBy: group, deferredMerger))
             var rest = chunks[...]
             while let chunk = rest.first {
                 // The chunks of a version usually arrive consecutively.
                 let pieces = rest.prefix { $0.id.actor == chunk.id.actor && $0.id.version == chunk.id.version }
                 rest = rest.dropFirst(pieces.count)
-                try backlog.courtesy.pass(pieces.reduce(0) { $0 + $1.body.count })
+                // Giving way would repeat the rebuilds of a migration.
+                if batch.schema.expected.isEmpty { try backlog.courtesy.pass(pieces.reduce(0) { $0 + $1.body.count }) }
                 if try batch.applyTogether(pieces) { continue }
                 for piece in pieces { try batch.apply(piece) }
             }
@@ -62,6 +64,7 @@ extension Store {
             var group = group
             if backlog.deferred.versions > 0, !group.required.isEmpty {
                 if batch.usesSavepoints { try batch.mergeDeferred(requiredBy: &group, deferredMerger) }
+                try batch.mergeExpectedVersions()
                 if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
                 try batch.waiveOverdue(requiredBy: &group, deferredMerger)
             }

@@ -3,10 +3,11 @@ import PatinaCore
 /// Merges remote versions while tables may be paused. A version that touches a paused table is deferred, like one that needs a missing
 /// table.
 extension Store {
-    /// A cheap check that is false unless a table was ever paused or a chunk changes a control table.
+    /// A cheap check that is false unless a table was ever paused, or a chunk changes a control table or may belong to a migration.
     @inline(__always)
     func concernsPauses(_ chunks: [Chunk]) -> Bool {
         catalog.hasPauses || chunks.contains { PauseMark.mayEnd($0.body) || ControlTable.changed(by: $0.body) != nil }
+            || replica.shared.isActive && chunks.contains { !$0.id.isComplete || ChunkHeader.beginsWithRecords($0.body) }
     }
 
     /// Like `apply`, but it merges the control tables first, in their own transactions. A pause then applies to the other chunks, and no
@@ -20,7 +21,7 @@ extension Store {
             refusals += refused
         }
         for table in ControlTable.allCases {
-            let own = chunks.filter { ControlTable.changed(by: $0.body) == table && !ledger.contains($0.id) }
+            let own = chunks.filter { $0.controlTable == table && !ledger.contains($0.id) }
             guard !own.isEmpty else { continue }
             try SchemaEditor(replica).create(table, self)
             if table == .clusterRecords { replica.clusterRecordRevision += 1 }
@@ -29,7 +30,7 @@ extension Store {
         }
         try replica.readPauses()
         var rest: [Chunk] = []
-        for var chunk in chunks where ControlTable.changed(by: chunk.body) == nil {
+        for var chunk in chunks where chunk.controlTable == nil {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), replica.pauses.heldTables(of: chunk).isEmpty {
                 let reason = "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
                 refusals.append(RefusedChunk(id: chunk.id, reason: reason, cause: .unknownPause))
@@ -37,7 +38,9 @@ extension Store {
                 rest.append(chunk)
             }
         }
-        try merge(VersionGroup(chunks: rest, empties: group.empties, required: group.required))
+        for part in try replica.commits(for: VersionGroup(chunks: rest, empties: group.empties, required: group.required)) {
+            try merge(part)
+        }
         let overflowed = Set(refusals.filter { $0.cause == .deferralLimit }.map(\.id))
         for chunk in rest where overflowed.contains(chunk.id) {
             for table in replica.pauses.heldTables(of: chunk) {

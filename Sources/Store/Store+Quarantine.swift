@@ -27,7 +27,7 @@ extension Store {
         defer { replica.crashGuard.isSplitting = false }
         var (control, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
         for pieces in group.chunksByVersion {
-            if ControlTable.changed(by: pieces[0].body) != nil {
+            if pieces.allSatisfy({ $0.controlTable != nil }) {
                 control.append(pieces)
             } else if pieces.contains(where: { $0.ties == .reduced }) {
                 reduced.append(pieces)

@@ -25,7 +25,7 @@ extension Store {
     }
 
     /// The tables must stay as the snapshot's sender has them until it is installed or abandoned.
-    private var isTakingSharedSnapshot: Bool { snapshots.incoming?.head?.declarations != nil }
+    var isTakingSharedSnapshot: Bool { snapshots.incoming?.head?.declarations != nil }
 
     /// Performs one step of the background work that follows a schema change, in one short transaction. It puts the shared
     /// schema's declarations into force, merges deferred versions, retries held values, rebuilds tables, and removes dropped data.

@@ -63,14 +63,19 @@ extension Store {
         try sharedSchema.seed(files)
     }
 
-    /// Undoes a change of the history by a new change. `upkeep` restores the values of a large table's column afterwards. The outcome's
-    /// only result has the notices.
-    package func revertSchemaChange(_ id: String, by token: String? = nil) throws(StoreError) -> TransactionOutcome {
+    /// Undoes a change of the history by a new change. The outcome's only result has the notices.
+    ///
+    /// - Parameter acceptsGaps: restores a dropped column although this node may lack some of its values.
+    package func revertSchemaChange(_ id: String, by token: String? = nil, acceptsGaps: Bool = false) throws(StoreError)
+        -> TransactionOutcome
+    {
         try checkUsable()
-        return try sharedSchema.changeSchema { runner throws(StoreError) in try runner.revert(id, by: token) }
+        return try sharedSchema.changeSchema { runner throws(StoreError) in try runner.revert(id, by: token, acceptsGaps: acceptsGaps) }
     }
 
-    private func describer() throws(StoreError) -> SchemaDescriber {
+    package var migrations: StoreMigrations { StoreMigrations(store: self) }
+
+    func describer() throws(StoreError) -> SchemaDescriber {
         try checkUsable()
         if !connection.isInTransaction { try refreshStaleMemory() }
         return SchemaDescriber(replica: replica)

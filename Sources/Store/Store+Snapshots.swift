@@ -20,7 +20,7 @@ extension Store {
             switch task {
             case .assess:
                 try SnapshotTransaction(backlog, self).checkInstallable()
-                return .facts(try assess())
+                return .facts(try SnapshotShapes(replica: replica).estimate(beside: location))
             case .write(let offset, let bytes):
                 do throws(StoreError) { try take(bytes, at: offset) } catch {
                     dropIncomingSnapshot(because: error)
@@ -46,28 +46,6 @@ extension Store {
         }
     }
 
-    /// The shapes to ask with. A sender up to 0.2.0 compares all of its tables, and has either all original built-in tables or none.
-    private func assess() throws(StoreError) -> SnapshotEstimate {
-        let builtIn = options.builtIn
-        let shape = catalog.snapshotShape { builtIn.entry(named: $0)?.isOriginal != false }
-        var facts = SnapshotEstimate(shape: shape, freeSpace: FileOperations.freeSpace(beside: location))
-        if replica.shared.isActive { facts.otherShapes = [SnapshotSchema.shape] }
-        guard !builtIn.isEmpty else { return facts }
-        let without = catalog.snapshotShape { builtIn.entry(named: $0) == nil }
-        facts.otherShapes += [catalog.snapshotShape(besides: builtIn), shape == without ? without &+ (try originalTablesTerm()) : without]
-        return facts
-    }
-
-    /// What the original built-in tables add to a database's shape.
-    private func originalTablesTerm() throws(StoreError) -> UInt64 {
-        var plain = StoreOptions()
-        plain.simulated = true
-        let model = try Store(.memory(name: StoreLocation.uniqueName("built-in")), options: plain)
-        defer { model.close() }
-        _ = try model.applySchema(options.builtIn.entries.filter(\.isOriginal).map(\.file))
-        return model.catalog.snapshotShape &- SnapshotManifest.format
-    }
-
     private func take(_ bytes: [UInt8], at offset: UInt64) throws(StoreError) {
         if offset == 0 {
             dropIncomingSnapshot()
@@ -87,6 +65,8 @@ extension Store {
 
     func dropIncomingSnapshot(because refusal: StoreError? = nil) {
         if snapshots.incoming?.prefix != nil { replica.schemaWork.mayHaveCleanup = true }
+        // Migrations are deferred while the tables must stay as they are.
+        if isTakingSharedSnapshot, backlog.deferred.versions > 0 { replica.schemaWork.schemaChanged() }
         (snapshots.incoming, snapshots.refusal) = (nil, refusal)
     }
 

@@ -46,6 +46,7 @@ extension Store {
         if context.visible != nil { try statementRunner.forgetLastStatement() }
         let results = try runStatements(statements, willRun)
         willRun()
+        if replica.shared.isHolding { try sharedSchema.checkHeldTables() }
         return try finishCapture(results, since: mark)
     }
 

@@ -156,6 +156,7 @@ public final class Store: TransactionOwner {
         if case .memory = location { isShared = options.sharesMemory } else { isShared = true }
         self.connection = connection
         self.context = context
+        backlog.follower = SharedSchemaFollower(store: self)
         context.recorder = options.feed.map { ChangeRecorder($0) }
         context.schemaChanged(catalog)
         replica.tally?.setCatalog(catalog)

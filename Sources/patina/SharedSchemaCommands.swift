@@ -11,7 +11,7 @@ struct SchemaCommandGroup: ParsableCommand {
         discussion: "All commands except check use the admin socket, so run them on any agent's host. See docs/guides/schemas.md.",
         subcommands: [
             SchemaShowCommand.self, SchemaStatusCommand.self, SchemaApplyCommand.self, SchemaHistoryCommand.self, SchemaRevertCommand.self,
-            SchemaCheckCommand.self,
+            SchemaUnseenCommand.self, SchemaDismissCommand.self, SchemaCheckCommand.self,
         ])
 }
 
@@ -187,7 +187,7 @@ struct SchemaRevertCommand: ParsableCommand {
         commandName: "revert", abstract: "Undo a change of the shared schema on all hosts.",
         discussion: """
             The command makes a new change that undoes the given one. A dropped table or column returns with its values until \
-            db.drop_retention has passed. The values of a column come from this host, so run the command on a host that had the column.
+            db.drop_retention has passed. The values of a column come from this host, which refuses if it may lack some.
 
             Exit codes: 0 the change was reverted; 1 it was not.
             """)
@@ -197,14 +197,76 @@ struct SchemaRevertCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("The change's ID, as `patina schema history` prints it.", valueName: "id"))
     var id: String
 
+    @Flag(help: "Restore a dropped column even if this host may lack some of its values.")
+    var force = false
+
     @Flag(help: "Print JSON.")
     var json = false
 
     func run() async throws {
-        let answer = try await global.ask(schema: .revert(id), isSlow: true)
+        let answer = try await global.ask(schema: .revert(id, force: force), isSlow: true)
         guard !json else { return Output.line(answer.text) }
         printNotices(answer.strings("notices"))
         Output.line(answer["version"] == .null ? "nothing has changed, because \(id) has no effect to undo" : "reverted \(id)")
+    }
+}
+
+/// The command `patina schema unseen`.
+struct SchemaUnseenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "unseen", abstract: "Print the writes that a drop or a type change did not see.",
+        discussion: """
+            They were made on hosts that the migration could not reach, and are not in its result. Each line has the change's ID, the \
+            time of the write, its table, the row's key and what was written. Repeat the writes that matter, and then run \
+            `patina schema dismiss`.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Flag(help: "Print one JSON object per line.")
+    var json = false
+
+    func run() async throws {
+        var last: Int64 = 0
+        while let writes = try await global.ask(schema: .unseen(after: last), isSlow: true)["writes"]?.array, !writes.isEmpty {
+            for write in writes { Output.line(json ? write.text : VisibleText.escaped(Self.line(write))) }
+            last = writes.last?["number"]?.integer ?? .max
+        }
+        if last == 0, !json { Output.error("this host has no unseen writes") }
+    }
+
+    private static func line(_ write: JSONValue) -> String {
+        let start = [write["change"]?.string ?? "", utcText(unixMilliseconds: write["time"]?.integer ?? 0), write["table"]?.string ?? ""]
+        guard case .object(let members)? = write["values"] else {
+            return (start + ["not kept: there are too many"]).joined(separator: "  ")
+        }
+        let values = members.map { "\($0.key) = \($0.value.string ?? "")" }.joined(separator: ", ")
+        let effect = write["deleted"] == .boolean(true) ? "deleted" : values.isEmpty ? "inserted" : values
+        return (start + ["(\(write.strings("key").joined(separator: ", ")))", effect]).joined(separator: "  ")
+    }
+}
+
+/// The command `patina schema dismiss`.
+struct SchemaDismissCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dismiss", abstract: "Clear the problem about a change's unseen writes.",
+        discussion: """
+            All hosts forget the writes that `patina schema unseen` prints on this host for the change, and the dropped data can be \
+            purged. A host that has further ones keeps reporting them.
+            """)
+
+    @OptionGroup(title: "Global options") var global: GlobalOptions
+
+    @Argument(help: ArgumentHelp("The change's ID, as `patina schema unseen` prints it.", valueName: "id"))
+    var id: String
+
+    @Flag(help: "Print JSON.")
+    var json = false
+
+    func run() async throws {
+        let answer = try await global.ask(schema: .dismiss(id), isSlow: true)
+        let count = answer["dismissed"]?.integer ?? 0
+        Output.line(json ? answer.text : "dismissed \(count) unseen \(count == 1 ? "write" : "writes")")
     }
 }
 

@@ -23,6 +23,7 @@ let wireTargets = [
         if let notice = try? RemovalNotice(from: reader) {
             precondition(HostRemoval(notice.removal.record) == notice.removal)
         }
+        if let message = try? LeaseMessage(from: reader) { precondition((try? LeaseMessage(from: ByteReader(message.body))) == message) }
         _ = HostRemoval(ClusterRecord(kind: .removal, key: "", value: Array(body)))
         var records = reader
         while !records.isAtEnd, (try? BroadcastRecord.read(from: &records)) != nil {}

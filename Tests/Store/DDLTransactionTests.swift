@@ -22,7 +22,7 @@ import Testing
             "CREATE TABLE s (k INTEGER PRIMARY KEY, v)", "ALTER TABLE t ADD c DEFAULT 'c'", "UPDATE t SET c = b WHERE id < 4",
             "INSERT INTO s SELECT id, b FROM t WHERE id = 1", "ALTER TABLE t DROP b", "DELETE FROM t WHERE id = 5",
             "ALTER TABLE t ALTER a TYPE INTEGER", "ALTER TABLE t RENAME TO r", "UPDATE r SET a = a + 1 WHERE id = 3")
-        #expect(outcome.chunksByVersion.map { $0[0].id.version } == [3, 4] && outcome.version == 4)
+        #expect(outcome.chunksByVersion.map { $0[0].id.version } == [3] && outcome.version == 3)
         b.take(outcome.chunks)
         try b.finishUpkeep()
         #expect(
@@ -57,7 +57,7 @@ import Testing
         ][...]
         var results: [Result<TransactionOutcome, StoreError>] = []
         while !queue.isEmpty { results += a.transactTogether { queue.popFirst().map { SharedTransaction($0.map { Statement($0) }) } } }
-        #expect(results.map { try? $0.get().version } == [2, nil, 3, 5])
+        #expect(results.map { try? $0.get().version } == [2, nil, 3, 4])
         #expect(try a.text("SELECT id, a, c FROM t") == ["1|NULL|NULL", "2|a|NULL", "3|NULL|c"])
         try a.expectSound()
     }

@@ -241,7 +241,7 @@ struct OnlineRebuildTests {
         try store.run("ALTER TABLE t DROP COLUMN a")
         while try RebuildJournal(store.connection).progress().first?.copiedRows ?? 0 == 0 { try #require(try store.upkeep().hasMore) }
         try store.run("DELETE FROM t WHERE id = 1")
-        let expected = try store.rows("SELECT \(quoted(table.keyColumns[0].name)), a FROM t WHERE a IS NOT NULL")
+        let expected = try store.rows("SELECT \(quoted(table.keyColumns[0].name)), a__dropped FROM t WHERE a__dropped IS NOT NULL")
         try store.finishUpkeep()
         let archive = ColumnArchive(store.connection)
         let entry = try #require(try archive.find(table: table.id, column: column.id))

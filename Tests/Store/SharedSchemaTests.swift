@@ -264,7 +264,7 @@ import Testing
         try store.fill("t", 50, with: "i, i, i")
         let reader = try store.makeReader()
         try store.run("ALTER TABLE t RENAME TO u", "ALTER TABLE u DROP a", "CREATE INDEX u_b ON u (b)")
-        #expect(try reader.prepare(Statement("SELECT * FROM u")).columns == ["id", "a", "b"])
+        #expect(try reader.prepare(Statement("SELECT * FROM u")).columns == ["id", "a__dropped", "b"])
         reader.close()
         for _ in 0..<5 { _ = try store.upkeep() }
         #expect(try store.sharedSchemaStatus().pending.count == 1)

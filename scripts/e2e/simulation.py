@@ -215,6 +215,9 @@ HOST_MUTANTS = {
     "tables-applied-apart": "dead instances are not served", "foreign-index-trusted": "watchers miss no change",
     "writes-at-once": "first writes wait for peers",
     "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
+    "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",
+    "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",
+    "rebuilds-postponed": "statements see new definitions",
 }
 
 

@@ -9,7 +9,15 @@ package protocol SchemaAccess: Sendable {
     func schemaState() async throws(StoreError) -> SchemaState
 
     /// Undoes a change of the history, and waits until that is in force on this node.
-    func revertSchemaChange(_ id: String) async throws(StoreError) -> TransactionOutcome
+    ///
+    /// - Parameter acceptsGaps: restores a dropped column although this node may lack some of its values.
+    func revertSchemaChange(_ id: String, acceptsGaps: Bool) async throws(StoreError) -> TransactionOutcome
+
+    /// The next of the writes that a drop or a conversion had not seen; empty after the last one.
+    func unseenWrites(after number: Int64) async throws(StoreError) -> [UnseenWrite]
+
+    /// Clears the problem for those that this node has of one change. The outcome's only result counts them.
+    func dismissUnseenWrites(of changeID: String) async throws(StoreError) -> TransactionOutcome
 }
 
 /// A node's schema at one moment.

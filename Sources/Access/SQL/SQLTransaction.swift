@@ -10,12 +10,23 @@ package protocol SessionSQLProvider: SQLProvider {
 }
 
 /// `SQLAccess` with the schema and with transactions that wait for their client.
+///
+/// A session plans its statements for the schema. Its transactions therefore fail with `StoreError.outdatedPlan`, before they
+/// run, if a migration commits while they wait for the writer.
 package protocol SessionSQLAccess: SQLAccess {
     /// Equals `schema().revision`, and costs one lock.
     var schemaRevision: UInt64 { get }
 
+    /// Equals `schema().migrations`, and costs one lock.
+    var migrations: UInt64 { get }
+
     /// The committed tables that the principal may know. A change is published before its transaction is answered.
     func schema() -> SessionSchema
+
+    /// Like `transact(_:key:timeout:answer:)`, for statements that were planned at this value of `migrations`.
+    func transact(
+        _ statements: [Statement], plannedAt: UInt64, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    ) -> @Sendable () -> Void
 
     /// Like `query(_:timeout:into:)`, but may run the query on the calling thread until it ends or the sink is full.
     ///
@@ -39,6 +50,8 @@ package struct SessionSchema: Sendable {
     package var declared: DeclaredSchema
     /// DDL is possible, because the schema is shared.
     package var isShared: Bool
+    /// Grows with each migration of another host that this node has applied, and with each of its own that converts a column.
+    package var migrations: UInt64 = 0
 
     package init(revision: UInt64, declared: DeclaredSchema, isShared: Bool) {
         self.revision = revision

@@ -12,7 +12,10 @@ package enum SchemaRequest: Sendable {
     case plan([SchemaFile])
     /// Runs DDL in one transaction.
     case execute([String])
-    case revert(String)
+    case revert(String, force: Bool)
+    /// Lists the next writes that a drop or a conversion had not seen.
+    case unseen(after: Int64)
+    case dismiss(String)
 
     static let tag = "Schema"
 
@@ -38,7 +41,11 @@ package enum SchemaRequest: Sendable {
             self = .execute(given.compactMap(\.string))
         case "revert":
             guard let id = content["id"]?.string else { return nil }
-            self = .revert(id)
+            self = .revert(id, force: content["force"] == .boolean(true))
+        case "unseen": self = .unseen(after: content["after"]?.integer ?? 0)
+        case "dismiss":
+            guard let id = content["id"]?.string else { return nil }
+            self = .dismiss(id)
         default: return nil
         }
     }
@@ -54,7 +61,9 @@ package enum SchemaRequest: Sendable {
         case .plan(let files):
             return order("plan", .init("files", .array(files.map { .members(("path", .string($0.path)), ("text", .string($0.text))) })))
         case .execute(let statements): return order("execute", .init("statements", .strings(statements)))
-        case .revert(let id): return order("revert", .init("id", .string(id)))
+        case .revert(let id, let force): return order("revert", .init("id", .string(id)), .init("force", .boolean(force)))
+        case .unseen(let number): return order("unseen", .init("after", .integer(number)))
+        case .dismiss(let id): return order("dismiss", .init("id", .string(id)))
         }
     }
 
@@ -92,10 +101,29 @@ package enum SchemaRequest: Sendable {
             return try SchemaApplyPlan(from: try await Self.sharedState(node), to: files).json
         case .execute(let statements):
             return Self.describe(try await node.sql(for: .anonymous).transact(statements.map { Statement($0) }, timeout: nil))
-        case .revert(let id):
+        case .revert(let id, let force):
             _ = try await Self.sharedState(node)
-            return Self.describe(try await node.revertSchemaChange(id))
+            return Self.describe(try await node.revertSchemaChange(id, acceptsGaps: force))
+        case .unseen(let number):
+            _ = try await Self.sharedState(node)
+            return .members(("writes", .array(try await node.unseenWrites(after: number).map(Self.describe))))
+        case .dismiss(let id):
+            _ = try await Self.sharedState(node)
+            return .members(("dismissed", .integer(Int64(try await node.dismissUnseenWrites(of: id).results.first?.rowsAffected ?? 0))))
         }
+    }
+
+    /// Values are SQL literals, which keep their types and bytes.
+    private static func describe(_ write: UnseenWrite) -> JSONValue {
+        let (summary, row) = (write.summary, write.row)
+        let values = row.map { JSONValue.object(zip($0.columns, $0.values).map { JSONValue.Member($0, .string($1.readableLiteral)) }) }
+        return .members(
+            ("number", .integer(write.number)), ("change", .string(summary.changeID)),
+            ("kind", .string(summary.isConversion ? "conversion" : "drop")), ("table", .string(summary.table)),
+            ("column", summary.column.map { .string($0) } ?? .null), ("actor", .string(write.version.actor.description)),
+            ("version", .maybe(write.version.version)), ("time", .integer(write.writtenAt)),
+            ("key", row.map { .strings($0.key.map(\.readableLiteral)) } ?? .null), ("deleted", .boolean(row?.isDeleted == true)),
+            ("values", values ?? .null))
     }
 
     private static func sharedState(_ node: any SchemaAccess) async throws(StoreError) -> SchemaState {

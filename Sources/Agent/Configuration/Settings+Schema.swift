@@ -2,6 +2,10 @@
 extension Settings {
     private enum SchemaSourceChoice: String, CaseIterable { case files, shared }
     private enum ConstraintChoice: String, CaseIterable { case refuse, local }
+    private enum MigrationChoice: String, CaseIterable {
+        case reachableHosts = "reachable-hosts"
+        case allHosts = "all-hosts"
+    }
 
     static let sharedSchema: [Setting] = [
         Setting(
@@ -26,6 +30,13 @@ extension Settings {
                 + "followed by `s`, `m`, `h` or `d`. Use the same value on all hosts"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let retention = try reader.period(key) { new.database.dropRetention = retention }
+        },
+        Setting(
+            "db.migrations", ours: true, "\"reachable-hosts\"",
+            "which hosts must hold their writes for a [migration](../guides/migrations.md) on this host. With `\"all-hosts\"`, it is "
+                + "refused while one cannot be reached"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            if let choice: MigrationChoice = try reader.choice(key) { new.database.migrationsRequireAllHosts = choice == .allHosts }
         },
     ]
 }

@@ -31,6 +31,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.sharedSchema = SharedSchemaOptions(isEnabled: configuration.database.isSchemaShared)
     runtime.store.sharedSchema.allowsLocalConstraints = configuration.database.allowsLocalConstraints
     runtime.store.sharedSchema.dropRetention = configuration.database.dropRetention
+    runtime.store.sharedSchema.requiresAllHosts = configuration.database.migrationsRequireAllHosts
     runtime.store.sharedSchema.host = configuration.gossip.knownName
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath

@@ -77,7 +77,21 @@ package struct VersionGroup: Hashable, Sendable {
 
 extension Chunk {
     /// The chunk depends on no other version. A control table is never withheld, because it may be what lets the rest be stored.
-    package var isIndependent: Bool { ties == .none || ControlTable.changed(by: body) != nil }
+    package var isIndependent: Bool { ties == .none || controlTable != nil }
+
+    /// The control table that the chunk changes; nil if it changes other tables, or did so in cells that were overwritten since.
+    package var controlTable: ControlTable? {
+        guard let table = ControlTable.changed(by: body) else { return nil }
+        return ties == .reduced && lacksRowsOfMigration ? nil : table
+    }
+
+    /// A migration's rows follow its records. Those end with records that nothing overwrites, so a gap after them is one of rows.
+    private var lacksRowsOfMigration: Bool {
+        guard let last = (try? ChangesetCodec.decode(body))?.rows.last, case .text(let kind)? = (try? PackedKey.decode(last.key))?.first,
+            kind.starts(with: "schema_".utf8)
+        else { return false }
+        return max(last.cells.last?.sequence ?? 0, last.sentinel?.sequence ?? 0) < id.sequences.upperBound
+    }
 }
 
 extension ChunkID {

@@ -13,4 +13,9 @@ package enum HostMutant: String, Hashable, Sendable {
     case evidenceIgnored = "evidence-ignored"
     case tablesAppliedApart = "tables-applied-apart"
     case foreignIndexTrusted = "foreign-index-trusted"
+    case migrationsSplit = "migrations-split"
+    case unseenWritesIgnored = "unseen-writes-ignored"
+    case lagIgnored = "lag-ignored"
+    case archivesTrusted = "archives-trusted"
+    case rebuildsPostponed = "rebuilds-postponed"
 }

@@ -96,7 +96,9 @@ package final class AvailabilityController: Controller {
             readiness.move(to: network, now: context.now)
             forgetCluster(in: context)
         case .mergeFailed: merges.failed(now: context.now)
-        case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks: return
+        case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks, .migrationClaimed,
+            .migrationEnded:
+            return
         }
         update(in: context)
     }

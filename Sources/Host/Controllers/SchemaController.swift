@@ -29,6 +29,8 @@ package final class SchemaController: Controller {
     private var seedWaitsSince = Instant.zero
     /// The last value of `Store.isBehindPeers`.
     private var isBehind = false
+    /// The last value of `Store.migrations.support`.
+    private var support = MigrationSupport.complete
 
     /// - Parameter hasAppliedFiles: false if the schema files were left until the node knows that its cluster has no shared schema.
     init(isEnabled: Bool, hasAppliedFiles: Bool) { (self.isEnabled, self.hasAppliedFiles) = (isEnabled, hasAppliedFiles) }
@@ -47,7 +49,9 @@ package final class SchemaController: Controller {
         case .started where !isEnabled:
             // A store follows its cluster's shared schema whatever the configuration says, but must not change it unchecked.
             refuse("set db.schema = \"shared\" on this host, and restart the agent", in: context)
-        case .started: noteLag(in: context)
+        case .started:
+            noteLag(in: context)
+            note(.unknown, in: context)
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
@@ -81,6 +85,7 @@ package final class SchemaController: Controller {
             hasSynced: readiness.hasSynced, isCurrent: readiness.isCurrent, isSeeded: summary.isShared, digest: summary.health.digest,
             peers: context.schemaPeers())
         let reason = context.removalProblem == nil ? gate.refusal : "this host was removed from the cluster: change the schema on a member"
+        note(context.settings.mutant == .migrationsSplit ? .lacking : gate.migrationSupport, in: context)
         let isReadyToSeed = !summary.isShared && readiness.hasSynced && readiness.isCurrent
         if isReadyToSeed, !isWorking, context.now >= retryAt ?? context.now,
             !hasAppliedFiles || (reason == nil && failure?.subject != Symptom.schemaFilesSubject)
@@ -96,10 +101,16 @@ package final class SchemaController: Controller {
     }
 
     private func noteLag(in context: any ControllerContext) {
-        let lags = !context.readiness.isReady && !context.readiness.isStandalone
+        let lags = !context.readiness.isReady && !context.readiness.isStandalone && context.settings.mutant != .lagIgnored
         guard lags != isBehind else { return }
         isBehind = lags
         context.write(.urgent) { store, _ in store.isBehindPeers = lags }
+    }
+
+    private func note(_ new: MigrationSupport, in context: any ControllerContext) {
+        guard new != support else { return }
+        support = new
+        context.write(.urgent) { store, _ in store.migrations.support = new }
     }
 
     private func refuse(_ reason: String?, in context: any ControllerContext) {
@@ -158,6 +169,7 @@ package final class SchemaController: Controller {
             symptoms.append(
                 Symptom(.unapplied, "this host's schema files need the shared schema, and cannot seed it: \(refusal)", about: "seed"))
         }
+        symptoms += Symptom.limited(summary.unseen.map(Symptom.init), more: "more tables and columns with unseen writes")
         if summary.isNearLimit {
             let text =
                 "the shared schema has reached \(SchemaSummary.warnedPercent) % of its size limit, beyond which only drops are accepted: "
@@ -175,6 +187,17 @@ package final class SchemaController: Controller {
 extension Symptom {
     /// A host has a table or column that the shared schema lacks, and so has rows that other hosts lack.
     package static let undeclaredSubject = "undeclared"
+    /// The start of the subject for writes that a drop or a conversion had not seen.
+    package static let unseenSubject = "unseen writes"
+
+    fileprivate init(_ unseen: UnseenWriteSummary) {
+        let object = unseen.column.map { "column \(unseen.table).\($0)" } ?? "table \(unseen.table)"
+        let text =
+            "the schema change \(unseen.changeID) \(unseen.isConversion ? "converted" : "dropped") \(object) without seeing "
+            + "\(unseen.count) \(unseen.count == 1 ? "write" : "writes") to it: print them with `patina schema unseen`, repeat those that "
+            + "matter, and run `patina schema dismiss \(unseen.changeID)`"
+        self.init(.unapplied, text, about: "\(Self.unseenSubject) \(unseen.changeID) \(object)")
+    }
 }
 
 extension ControllerContext {
@@ -189,7 +212,8 @@ extension ControllerContext {
             guard actor != node.configuration.actor, member.state.isPresent || mayReturn else { return nil }
             return SchemaChangeGate.Peer(
                 name: member.attributes.host.map { "\($0) at \(member.record.address)" } ?? "\(member.record.address)",
-                isPresent: member.state.isPresent, features: member.attributes.features, report: node.health(of: actor)?.health)
+                isPresent: member.state.isPresent, features: member.attributes.features, report: node.health(of: actor)?.health,
+                actor: actor)
         }
     }
 }

@@ -37,6 +37,10 @@ package enum ControllerInput {
     /// `ReadinessTracker.hasSynced`, `isCurrent` or `isReady` has changed. The new `Availability` is published afterwards.
     case readinessChanged
     case schemaChanged(SchemaSummary)
+    /// An open transaction needs the migration lease. The reply is `HostOutput.Migration.decided`.
+    indirect case migrationClaimed(MigrationClaim)
+    /// That transaction has committed or rolled back, and this is the node's last version.
+    case migrationEnded(version: UInt64)
     /// A reload has applied the schema files.
     case schemaFilesApplied
     /// The reply to `HostOutput.prepare`.

@@ -15,9 +15,17 @@ package enum HostOutput {
     case publishHosts(ServiceHostChanges)
     /// While true, the clients' transactions wait. The controllers' own writes and merges still run.
     case delayWrites(Bool)
+    indirect case migration(Migration)
     /// `Host.describe` has changed, so the health report should be sent now.
     case report
     case log(Level, String, metadata: [String: String])
+
+    package enum Migration {
+        /// The result for the store's `MigrationClaim.Broker`.
+        case decided(Result<[String], StoreError>)
+        /// Send a reliable message to another member.
+        case send([UInt8], to: Address)
+    }
 
     package enum Level: Sendable { case info, notice, warning, error }
 }

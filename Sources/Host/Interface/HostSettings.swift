@@ -29,13 +29,14 @@ package struct HostSettings: Sendable {
         var options = store
         (options.limits, options.awaitsCatchUp, options.remembersCluster) = (limits, true, runsControllers)
         options.skipsNumbersAtStart = mutant != .filesTrusted
+        options.sharedSchema.mutant = mutant.flatMap { SharedSchemaOptions.Mutant(rawValue: $0.rawValue) }
         return options
     }
 
     package var features: MemberFeatures {
         var features: MemberFeatures = [.pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity, .positions]
         if sync.copyBytes > 0 { features.insert(.snapshots) }
-        if store.sharedSchema.isEnabled { features.insert(.sharedSchema) }
+        if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations]) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
         if runsServices { features.insert(.checkEvidence) }
         return features.subtracting(withheld)

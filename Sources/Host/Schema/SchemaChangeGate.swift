@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaStore
 
 /// Decides whether a node may change the shared schema, or seed it. It is a pure function of what the node knows about its cluster.
 struct SchemaChangeGate {
@@ -10,6 +11,8 @@ struct SchemaChangeGate {
         var features: MemberFeatures = []
         /// Nil if there is no health report.
         var report: NodeHealth?
+        /// Nil for a host that was forgotten.
+        var actor: ActorID?
     }
 
     /// The most hosts that a refusal names.
@@ -52,6 +55,11 @@ struct SchemaChangeGate {
         guard hasSynced, isCurrent, hasMajority, reports.allSatisfy({ $0?.digest == digest && $0?.lacksMajority == false })
         else { return nil }
         return reports.count == peers.count ? 1 : 2
+    }
+
+    var migrationSupport: MigrationSupport {
+        let others = peers.filter { !$0.features.contains(.migrations) }
+        return others.isEmpty ? .complete : others.allSatisfy(\.features.isEmpty) ? .unknown : .lacking
     }
 
     /// This depends on no peer's report, so hosts cannot keep each other waiting.

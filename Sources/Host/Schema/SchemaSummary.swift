@@ -8,6 +8,7 @@ package struct SchemaSummary: Equatable, Sendable {
     package var pending: [SharedSchemaStatus.PendingTable] = []
     /// `SharedSchemaStatus.undeclared`
     var undeclared: [String] = []
+    var unseen: [UnseenWriteSummary] = []
     var health = SchemaHealth()
     /// The IDs of `SchemaHistory.purgedReverts`.
     var purgedReverts: [String] = []
@@ -53,7 +54,7 @@ package struct SchemaSummaryReader: Sendable {
         (summary.health.isShared, summary.health.digest) = (isEnabled, try store.schemaHash())
         guard summary.isShared else { return summary }
         let status = try store.sharedSchemaStatus()
-        (summary.pending, summary.undeclared) = (status.pending, status.undeclared)
+        (summary.pending, summary.undeclared, summary.unseen) = (status.pending, status.undeclared, status.unseen)
         summary.isNearLimit = status.usedPercent >= SchemaSummary.warnedPercent
         summary.firstExpiry = status.dropped.filter { $0.column == nil }.map(\.expiresAt).min()
         let known = Set(history.map(\.id))

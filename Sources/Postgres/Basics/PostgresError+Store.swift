@@ -64,6 +64,7 @@ extension PostgresError {
     }
 
     private static func state(of error: StoreError) -> String {
+        if error.isMigrationConflict || error == .outdatedPlan { return "40001" }
         if error == .notReadOnly { return "25006" }
         if case .statementRefused = error { return "0A000" }
         // SQLite has one result code for all mistakes in a statement, so only its own messages identify its limits.

@@ -88,13 +88,13 @@ extension PostgresSession {
                 batch.append(try plan.statement(values))
                 (batchBytes, count) = (batchBytes + values.memoryBytes + 128, count + 1)
                 if batchBytes < PostgresLimits.copyBatchBytes, (try? batchCharge.set(batchBytes, for: "COPY")) != nil { continue }
-                _ = try write(batch, binding: plan.binding, mayCommit: false)
+                _ = try write(batch, of: plan, mayCommit: false)
                 // The first batch may have taken the writer.
                 transaction.handle?.setPreparing(true)
                 (batch, batchBytes) = ([], 0)
             }
         }
-        if !batch.isEmpty { _ = try write(batch, binding: plan.binding) }
+        if !batch.isEmpty { _ = try write(batch, of: plan) }
         return StatementOutcome(tag: .counted("COPY"), changes: count)
     }
 

@@ -17,11 +17,25 @@ extension PostgresSession {
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
         case (.definition(let entry), _): outcome = try define(entry)
-        case (_, let plan?): outcome = try run(plan, portal.parameters)
+        case (_, let plan?): outcome = try run(plan, of: portal)
         case (_, nil): outcome = .done("")
         }
         portal.outcome = outcome
         return outcome
+    }
+
+    /// A statement that has waited for a migration is planned again, if it is the first of its transaction to use the writer.
+    private func run(_ plan: StatementPlan, of portal: Portal, attempts: Int = 3) throws -> StatementOutcome {
+        let isFirst = transaction.handle == nil
+        do {
+            return try run(plan, portal.parameters)
+        } catch let error as StoreError where error == .outdatedPlan && isFirst && attempts > 1 {
+            releaseHandle()
+            // The client has its columns already, and its parameters were converted to their types.
+            guard let new = try self.plan(for: portal.statement), new.columns == plan.columns, new.parameterTypes == plan.parameterTypes
+            else { throw error }
+            return try run(new, of: portal, attempts: attempts - 1)
+        }
     }
 
     func run(_ plan: StatementPlan, _ parameters: [Value]) throws -> StatementOutcome {
@@ -32,7 +46,7 @@ extension PostgresSession {
         var outcome = StatementOutcome(tag: plan.tag)
         if plan.writes || plan.changesSequences { seedIdentities() }
         if plan.writes {
-            let result = try write(plan.preceding.map { Statement($0, statement.parameters) } + [statement], binding: plan.binding).last
+            let result = try write(plan.preceding.map { Statement($0, statement.parameters) } + [statement], of: plan).last
             if !plan.restartedTables.isEmpty { shared.identities.restartIdentities(of: plan.restartedTables, in: currentScope().catalog) }
             if plan.columns != nil { outcome.rows = ResultRows(result?.rows?.rows ?? []) }
             // A SELECT with a write in its WITH clause changes nothing itself, and reports the rows that it returns.
@@ -97,6 +111,7 @@ extension PostgresSession {
     /// The store reports only that a function failed or that the statement was interrupted. The session knows why.
     func cause(of error: StoreError, binding: FunctionBinding?) -> any Error {
         if let failure = binding?.takeFailure() { return failure }
+        if error == .outdatedPlan || error.isMigrationConflict { return error }
         if error.code == .timeout, let interruption = control.interruption { return interruption }
         guard transaction.holdsWriter, transaction.handle?.abortion == error, error.code == .timeout || error.code == .overloaded else {
             return error
@@ -107,13 +122,17 @@ extension PostgresSession {
     // MARK: Writing
 
     /// Runs statements in the current transaction. If they are all of it, they are committed together with other clients' writes.
-    func write(_ statements: [Statement], binding: FunctionBinding?, mayCommit: Bool = true) throws -> [StatementResult] {
+    ///
+    /// - Parameter plan: nil for DDL, which is translated just before.
+    func write(_ statements: [Statement], of plan: StatementPlan?, mayCommit: Bool = true) throws -> [StatementResult] {
+        let (binding, plannedAt) = (plan?.binding, plan?.migrations ?? scopeMigrations)
         shared.statistics.writes.add(1, ordering: .relaxed)
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
-            results = try waitForWriter(binding: binding) { sql.transact(statements, key: nil, timeout: nil, answer: $0) }.results
+            results = try waitForWriter(binding: binding) { sql.transact(statements, plannedAt: plannedAt, answer: $0) }.results
         } else {
             try takeWriter()
+            guard schema.migrations == plannedAt else { throw StoreError.outdatedPlan }
             results = try runInLease(statements, binding: binding)
         }
         for result in results {
@@ -171,8 +190,18 @@ extension PostgresSession {
 
     // MARK: DDL
 
+    /// A migration tool reads its version table at the start of the block. After another host's migration, it would repeat that one.
+    private func checkMigrations() throws {
+        guard let known = transaction.migrations, known != schema.migrations else { return }
+        throw PostgresError(
+            "40001", "another transaction has migrated the schema since this transaction began", hint: "Retry the transaction.")
+    }
+
     private func define(_ entry: ParseTree.Entry) throws -> StatementOutcome {
-        if DDLTranslator.changesSchema(entry.node) { try requireWritable("DDL") }
+        if DDLTranslator.changesSchema(entry.node) {
+            try requireWritable("DDL")
+            try checkMigrations()
+        }
         let plan = try DDLTranslator.translate(entry, scope: currentScope(), context: context)
         var outcome = StatementOutcome.done(plan.tag)
         if !DDLTranslator.changesSchema(entry.node) {
@@ -188,14 +217,15 @@ extension PostgresSession {
             case .sqlite(let text): pending.append(Statement(text))
             case .postgres(let text):
                 try takeWriter()
-                if !pending.isEmpty { _ = try write(pending, binding: nil) }
+                if !pending.isEmpty { _ = try write(pending, of: nil) }
                 pending = []
                 let step = try run(try translate(text), [])
                 while try step.rows?.next() != nil {}
                 outcome.changes = step.changes
             }
         }
-        if !pending.isEmpty { outcome.changes = try write(pending, binding: nil).last?.rowsAffected }
+        if !pending.isEmpty { outcome.changes = try write(pending, of: nil).last?.rowsAffected }
+        if !plan.steps.isEmpty { try checkMigrations() }
         for notice in plan.notices { send(notice: notice) }
         if plan.countsRows { outcome.tag = .counted("SELECT") }
         return outcome

@@ -57,12 +57,13 @@ extension PostgresSession {
         session.library = Self.library
         let scope = CatalogScope(shared.catalog(of: schema, for: rights), session)
         scope.install(in: context)
-        planner.scope = (schema.revision, scope)
+        planner.scope = (schema.revision, schema.migrations, scope)
         return scope
     }
 
     /// The revision of the schema from which `currentScope` was last made.
     private var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
+    var scopeMigrations: UInt64 { planner.scope?.migrations ?? 0 }
 
     var mayChangeSchema: Bool { !endpoint.isReadOnly && control.principal.rights?.changesSchema ?? true }
 
@@ -96,7 +97,9 @@ extension PostgresSession {
         guard Translator.handles(node) else { throw node.unsupported("this kind of statement here") }
         let scope = currentScope()
         let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
-        return StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
+        let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
+        plan.migrations = scopeMigrations
+        return plan
     }
 
     /// Translates a statement that the server has written itself.
@@ -113,6 +116,7 @@ extension PostgresSession {
 
     private func plan(_ statement: SQLiteStatement, declaredTypes: [PostgresType], revision: UInt64) throws -> StatementPlan {
         let plan = StatementPlan(sql: statement.sql, tag: statement.tag, revision: revision, settingsEpoch: planner.settingsEpoch)
+        plan.migrations = scopeMigrations
         plan.writes = statement.writes
         plan.parameterTypes = statement.parameterTypes(declared: declaredTypes, schema: schema.declared)
         guard let (query, parameters) = statement.resultQuery else { return plan }

@@ -62,7 +62,7 @@ extension PostgresSession {
         if transaction.isReadOnly || !mayTakeWriter { transaction.handle = sql.begin(.snapshot) { _ in } } else { try takeWriter() }
     }
 
-    private func releaseHandle() {
+    func releaseHandle() {
         transaction.handle?.rollBack()
         if transaction.holdsWriter { shared.statistics.openLeases.subtract(1, ordering: .relaxed) }
         (transaction.handle, transaction.holdsWriter) = (nil, false)
@@ -78,10 +78,12 @@ extension PostgresSession {
                 try portal.outcome?.rows?.retain(in: shared.memory, readsAhead: !transaction.holdsWriter)
             }
             if transaction.holdsWriter, let lease = transaction.handle {
-                _ = try waitForWriter(binding: nil) { (answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) in
+                let outcome = try waitForWriter(binding: nil) {
+                    (answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) in
                     lease.commit(answer: answer)
                     return {}
                 }
+                for notice in outcome.results.flatMap(\.notices) { send(notice: PostgresError("00000", notice)) }
             }
         } catch {
             let error = describe(error)
@@ -131,6 +133,7 @@ extension PostgresSession {
         case "TRANS_STMT_BEGIN", "TRANS_STMT_START":
             if transaction.isExplicit { warn("25001", "there is already a transaction in progress") }
             transaction.block = .explicit
+            transaction.migrations = transaction.migrations ?? sql.migrations
             for (name, value) in try Self.characteristics(node.nodes("options")) { try setCharacteristic(name, to: value) }
             return .done(node.string("kind") == "TRANS_STMT_BEGIN" ? "BEGIN" : "START TRANSACTION")
         case "TRANS_STMT_COMMIT": return try end(commits: transaction.block != .failed, chains: node.flag("chain"))
@@ -174,6 +177,7 @@ extension PostgresSession {
         if commits { try commit() } else { endTransaction(isCommitted: false) }
         if chains {
             openTransaction(.explicit)
+            transaction.migrations = sql.migrations
             (transaction.isolation, transaction.isReadOnly) = (isolation, isReadOnly)
         }
         return .done(tag)

@@ -60,6 +60,8 @@ enum CommandTag {
 final class StatementPlan {
     let revision: UInt64
     let settingsEpoch: Int
+    /// `SessionSchema.migrations` of the schema for which it was made.
+    var migrations: UInt64 = 0
     var sql: String
     /// Statements that run first, in the same transaction.
     var preceding: [String] = []

@@ -10,7 +10,7 @@ struct SessionPlanner {
 
     /// Counts the changes of settings on which plans depend.
     private(set) var settingsEpoch = 0
-    var scope: (revision: UInt64, names: CatalogScope)?
+    var scope: (revision: UInt64, migrations: UInt64, names: CatalogScope)?
     private var texts: [Text: [ClientStatement]] = [:]
     private var textBytes = 0
 

@@ -33,6 +33,8 @@ struct TransactionState {
     }
 
     var block = Block.none
+    /// `SessionSchema.migrations` when the block began.
+    var migrations: UInt64?
     var isolation = ""
     var isReadOnly = false
     var isDeferrable = false

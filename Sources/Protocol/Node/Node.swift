@@ -271,6 +271,7 @@ public struct Node {
             effects.append(.notify(.malformed(from: sender, reason: "a sync message outside a session")))
         case nil where envelope.kind == AddressNotice.kind: noticed(reader, from: sender, into: &effects)
         case nil where envelope.kind == RemovalNotice.kind: receiveRemovalNotice(reader, from: sender, now: now, into: &effects)
+        case nil where envelope.kind == LeaseMessage.kind: receiveLeaseMessage(reader, from: sender, into: &effects)
         case nil where envelope.kind == HealthMessage.kind && healthGossip != nil:
             receiveHealth(reader, from: sender, now: now, into: &effects)
         case nil:

@@ -24,6 +24,8 @@ package enum NodeNotification: Hashable, Sendable {
     indirect case snapshot(SnapshotNotification)
     /// A member was forgotten, this node was removed, or versions were lost with their writer.
     indirect case removal(RemovalNotification)
+    /// A member has sent a message about a migration lease.
+    indirect case lease(LeaseMessage)
 }
 
 /// The state that the node last reported in `NodeNotification`s, so that it reports nothing twice.

@@ -44,6 +44,8 @@ extension NodeDriver {
             if availability.isReady { link.ready.complete(()) }
         case .publishHosts(let changes): link.board.publish(changes)
         case .delayWrites(let isDelaying): running?.writer.updateState { $0.queue.delayLocal(isDelaying) }
+        case .migration(.send(let bytes, let address)): transmit(bytes, to: address)
+        case .migration(.decided(let decision)): running?.writer.migrations.decide(decision)
         case .report: if ownHealth.findings != nil { report() }
         case .log(let level, let text, let metadata):
             switch level {

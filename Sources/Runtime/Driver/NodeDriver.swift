@@ -373,7 +373,7 @@ final class NodeDriver: @unchecked Sendable {
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp: monitor?.catchUpFilter.beginCounting(at: now)
-        case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot: break
+        case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot, .lease: break
         }
     }
 

@@ -25,13 +25,50 @@ extension NodeRuntime: SchemaAccess {
         return state
     }
 
-    package func revertSchemaChange(_ id: String) async throws(StoreError) -> TransactionOutcome {
+    package func revertSchemaChange(_ id: String, acceptsGaps: Bool) async throws(StoreError) -> TransactionOutcome {
+        let deadline = Instant.now + WriterQueue.retryLimit
+        while true {
+            do throws(StoreError) {
+                return try await change { store throws(StoreError) in try store.revertSchemaChange(id, acceptsGaps: acceptsGaps) }
+            } catch {
+                guard error.isMigrationConflict, Instant.now < deadline,
+                    (try? await Task.sleep(for: WriterQueue.retryDelays.upperBound)) != nil
+                else { throw error }
+            }
+        }
+    }
+
+    package func unseenWrites(after number: Int64) async throws(StoreError) -> [UnseenWrite] {
+        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+            try store.migrations.unseenWrites(after: number)
+        }
+    }
+
+    package func dismissUnseenWrites(of changeID: String) async throws(StoreError) -> TransactionOutcome {
+        try await change { store throws(StoreError) in try store.migrations.dismissUnseenWrites(of: changeID) }
+    }
+
+    private func change(_ body: @escaping @Sendable (Store) throws(StoreError) -> TransactionOutcome) async throws(StoreError)
+        -> TransactionOutcome
+    {
         let result = OneShot<Result<TransactionOutcome, StoreError>>()
         try await writer.request(lane: .control, timeout: nil) { [driver, writer] (store: Store) throws(StoreError) in
-            let outcome = try store.revertSchemaChange(id)
+            let outcome = try body(store)
             if !outcome.chunks.isEmpty { driver.loop.execute { driver.transactionCommitted(outcome.chunks) } }
+            writer.schemaWatch.refresh(store)
             writer.schemaWatch.hold(.success(outcome), of: .next(), timeout: nil) { result.complete($0) }
         }
         return try (await result.wait() ?? .failure(.closed)).get()
+    }
+}
+
+extension NodeDriver {
+    /// Passes the writer's requests for the migration lease to the controllers.
+    func serveMigrations(of writer: WriterThread) {
+        writer.migrations.connect { [weak self, loop] claim in
+            loop.execute { [weak self] in self?.notify(.migrationClaimed(claim)) }
+        } ended: { [weak self, loop] version in
+            loop.execute { [weak self] in self?.notify(.migrationEnded(version: version)) }
+        }
     }
 }

@@ -137,6 +137,7 @@ public final class NodeRuntime: Sendable {
             }
             try await driver.observeClusterRecords(in: opened.writer)
             try await driver.observeRevocations(in: opened.writer)
+            driver.serveMigrations(of: opened.writer)
             let transport = try await binding(loop, { [weak driver] in driver?.arrived($0) }, logger)
             let address = configuration.advertisedAddress(
                 bound: transport.localAddress, members: database.members.filter { $0.actor != database.actor }.map(\.address),
@@ -218,11 +219,11 @@ public final class NodeRuntime: Sendable {
     /// - Parameter key: an idempotency key. A transaction that is resent with the same key runs only once.
     /// - Returns: a function that interrupts the transaction if it has not committed yet.
     func transact(
-        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
+        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, plannedAt: UInt64? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, by: bearer, timeout: timeout) { [self] result in
+        transact(id, statements, key: key, by: bearer, plannedAt: plannedAt, timeout: timeout) { [self] result in
             // A transaction that the shutdown rolled back is reported as `.closed`, so that the client retries on another node.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
@@ -230,10 +231,10 @@ public final class NodeRuntime: Sendable {
     }
 
     private func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, timeout: Duration?,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, plannedAt: UInt64? = nil, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
-        writer.transact(id, statements, key: key, by: bearer, timeout: timeout) { [self] result in
+        writer.transact(id, statements, key: key, by: bearer, plannedAt: plannedAt, timeout: timeout) { [self] result in
             transactionEnded(result) { writer.schemaWatch.hold($0, of: id, timeout: timeout, answer: answer) }
         }
     }

@@ -17,7 +17,15 @@ extension NodeRuntime: SessionSQLProvider {
 extension RuntimeSQLAccess: SessionSQLAccess {
     var schemaRevision: UInt64 { node.writer.schemas.revision }
 
+    var migrations: UInt64 { node.writer.schemas.migrations }
+
     func schema() -> SessionSchema { node.writer.schemas.current.visible(to: bearer) }
+
+    func transact(
+        _ statements: [Statement], plannedAt: UInt64, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    ) -> @Sendable () -> Void {
+        node.transact(statements, by: bearer, plannedAt: plannedAt, timeout: nil, answer: answer)
+    }
 
     func queryOnThisThread(_ statement: Statement, into sink: any RowSink, started: (@escaping @Sendable () -> Void) -> Void) {
         node.readers.queryOnThisThread(statement, by: bearer, into: sink) { query in

@@ -18,6 +18,8 @@ final class SchemaPublisher: Sendable {
     var current: SessionSchema { state.withLock { $0.schema } }
     var revision: UInt64 { state.withLock { $0.schema.revision } }
 
+    var migrations: UInt64 { state.withLock { $0.schema.migrations } }
+
     func start(_ store: Store) throws(StoreError) {
         try update(store)
         isStarted.store(true, ordering: .relaxed)
@@ -38,7 +40,13 @@ final class SchemaPublisher: Sendable {
     /// The store's schema, with the changes of its open transaction. It has the revision of `previous` if nothing differs.
     func read(_ store: Store, after previous: SessionSchema) throws(StoreError) -> SessionSchema {
         let (declared, isShared) = (try store.schemaInCreationOrder(), store.isSchemaShared)
-        if previous.revision != 0, declared == previous.declared, isShared == previous.isShared { return previous }
-        return SessionSchema(revision: revisions.wrappingAdd(1, ordering: .relaxed).newValue, declared: declared, isShared: isShared)
+        if previous.revision != 0, declared == previous.declared, isShared == previous.isShared,
+            store.migrations.count == previous.migrations
+        {
+            return previous
+        }
+        var schema = SessionSchema(revision: revisions.wrappingAdd(1, ordering: .relaxed).newValue, declared: declared, isShared: isShared)
+        schema.migrations = store.migrations.count
+        return schema
     }
 }

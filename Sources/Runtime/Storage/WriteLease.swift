@@ -21,7 +21,7 @@ struct WriteLease: Sendable {
         let id = JobID.next()
         mailbox.setWithdrawal { [writer] in writer.cancel(id) }
         var job = WriterJob(id: id, timeout: nil, work: .alone(hold)) { [mailbox] in mailbox.end(because: $0, isAnswered: false) }
-        job.isLease = true
+        (job.isLease, job.plannedAt) = (true, mailbox.schema.migrations)
         writer.submit(job, to: .local)
     }
 

@@ -22,6 +22,10 @@ struct WriterJob: Sendable {
     var isLease = false
     /// The job stores data from a peer.
     var isMerge = false
+    /// `SessionSchema.migrations` at the time at which a session planned the job's statements.
+    var plannedAt: UInt64?
+    /// Set once a migration has made the job wait: when it stops retrying, and its last delay.
+    var retry: (until: Instant, delay: Duration)?
 
     var isTransaction: Bool {
         switch work {
@@ -46,6 +50,13 @@ struct WriterQueue: Sendable {
     /// A store task that yielded. It runs before the rest of its lane.
     private var returned: WriterJob?
     private var streak = 0
+    /// Local jobs that wait for a migration, with the time of their next attempt. They do not count as waiting either.
+    private var parked: [(job: WriterJob, due: Instant)] = []
+
+    /// How long a job is retried, which exceeds the longest hold of a member.
+    static let retryLimit = Duration.seconds(35)
+    /// The delay doubles with each attempt.
+    static let retryDelays = Duration.milliseconds(20)...Duration.milliseconds(500)
 
     init(bounds: WriterLimits) { self.bounds = bounds }
 
@@ -57,15 +68,39 @@ struct WriterQueue: Sendable {
     private var hasOperations: Bool { returned != nil || !operations.isEmpty }
     /// Local transactions that wait.
     var localCount: Int { local.count }
-    var delayedCount: Int { delayed?.count ?? 0 }
+    var delayedCount: Int { (delayed?.count ?? 0) + parked.count }
+    /// When the next parked job is due.
+    var nextRetry: Instant? { parked.lazy.map(\.due).min() }
+
+    /// Keeps a local job for another attempt. Returns false if it has been retried for long enough, or if too many wait.
+    mutating func park(_ job: WriterJob, now: Instant) -> Bool {
+        var job = job
+        let until = job.retry?.until ?? now + min(job.timeout ?? Self.retryLimit, Self.retryLimit)
+        guard now < until, parked.count < bounds.local else { return false }
+        let delay = job.retry.map { min($0.delay * 2, Self.retryDelays.upperBound) } ?? Self.retryDelays.lowerBound
+        job.retry = (until, delay)
+        parked.append((job, now + delay))
+        return true
+    }
+
+    /// Queues the parked jobs that are due, or all of them.
+    mutating func unpark(dueAt now: Instant?) {
+        guard !parked.isEmpty else { return }
+        let limit = now ?? parked.lazy.map(\.due).max() ?? .zero
+        for entry in parked where entry.due <= limit { local.append(entry.job) }
+        parked.removeAll { $0.due <= limit }
+    }
 
     /// Keeps new local jobs from running, or lets them run in the order of their arrival.
     mutating func delayLocal(_ isDelaying: Bool) {
         if isDelaying { delayed = delayed ?? Queue() } else { for job in removeDelayed() { local.append(job) } }
     }
 
-    /// Ends the delay, and returns its jobs instead of running them.
-    mutating func removeDelayed() -> [WriterJob] { delayed.take().map { Array($0) } ?? [] }
+    /// Ends the delay, and returns its jobs and the parked ones instead of running them.
+    mutating func removeDelayed() -> [WriterJob] {
+        defer { parked = [] }
+        return parked.map(\.job) + (delayed.take().map { Array($0) } ?? [])
+    }
 
     /// False when the lane is full.
     mutating func append(_ job: WriterJob, to lane: Lane) -> Bool {
@@ -73,7 +108,7 @@ struct WriterQueue: Sendable {
         case .control:
             control.append(job)
         case .local:
-            guard local.count + delayedCount < bounds.local else { return false }
+            guard local.count + (delayed?.count ?? 0) < bounds.local else { return false }
             if delayed == nil { local.append(job) } else { delayed?.append(job) }
         case .operation:
             guard operations.count < bounds.operations else { return false }
@@ -100,8 +135,10 @@ struct WriterQueue: Sendable {
 
     /// The next local transaction for a group that has started, unless a control job waits. Each transaction of a group counts towards
     /// `localStreak`.
-    mutating func nextOfGroup() -> WriterJob? {
-        guard control.isEmpty, let next = local.first, next.isTransaction else { return nil }
+    ///
+    /// - Parameter migrations: a transaction that was planned before the last of them cannot join.
+    mutating func nextOfGroup(migrations: UInt64 = 0) -> WriterJob? {
+        guard control.isEmpty, let next = local.first, next.isTransaction, next.plannedAt ?? migrations == migrations else { return nil }
         local.popFirst()
         streak = hasOperations ? streak + 1 : 0
         return next
@@ -109,6 +146,7 @@ struct WriterQueue: Sendable {
 
     /// Removes a queued local transaction; nil if it is not in the queue.
     mutating func removeLocal(_ id: JobID) -> WriterJob? {
+        if let index = parked.firstIndex(where: { $0.job.id == id }) { return parked.remove(at: index).job }
         if let index = delayed?.firstIndex(where: { $0.id == id }) { return delayed?.remove(at: index) }
         guard let index = local.firstIndex(where: { $0.id == id }) else { return nil }
         return local.remove(at: index)

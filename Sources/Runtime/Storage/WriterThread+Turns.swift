@@ -46,14 +46,21 @@ extension WriterThread {
         let now = Instant.now
         if mayMaintain, let notBefore, now < notBefore { return .waiting(until: notBefore) }
         if mayMaintain, plan.latest <= now { return .done(.maintenance) }
+        state.queue.unpark(dueAt: now)
         if let job = state.queue.next() {
             // Under the lock, so that `cancel` finds a job either in the queue or behind the gate.
             enter(job)
             state.isBusy = true
             return .done(.job(job))
         }
-        guard mayMaintain else { return .waiting(until: nil) }
-        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextCheck))
+        let retry = state.queue.nextRetry
+        guard mayMaintain else { return .waiting(until: retry) }
+        return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextCheck, retry ?? nextCheck))
+    }
+
+    /// Keeps a job that a migration is in the way of. Returns false if the job has to go on, or to fail, instead.
+    func park(_ job: WriterJob) -> Bool {
+        state.withLock { !$0.isEnding && !$0.cancelled.contains(job.id) && $0.queue.park(job, now: .now) }
     }
 
     /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.

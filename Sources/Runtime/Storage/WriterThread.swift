@@ -12,6 +12,8 @@ final class WriterThread: Sendable {
         var isBusy = false
         /// The running transaction is part of a group commit, so others wait for it.
         var isShared = false
+        /// The jobs that were cancelled during the current turn, which must not be retried.
+        var cancelled: [JobID] = []
         /// The number of group commits, and of the local transactions in them.
         var commits: UInt64 = 0
         var committedTransactions: UInt64 = 0
@@ -74,6 +76,7 @@ final class WriterThread: Sendable {
     let recordObservers = ClusterRecordObservers()
     let schemas = SchemaPublisher()
     let schemaWatch: SchemaWatch
+    let migrations = MigrationLink()
     let bounds: WriterLimits
     private let maintenance: MaintenanceConfiguration
     let gate: InterruptGate
@@ -146,6 +149,8 @@ final class WriterThread: Sendable {
         var pausedUntil: Instant?
         var nextCheck = Instant.zero
         var waiting = DeferredVersionMonitor()
+        var turnBegan = Instant.zero
+        store.migrations.broker = { [migrations] claim throws(StoreError) in try migrations.take(claim, after: .now - turnBegan) }
         var (derived, schema) = (DerivedDataMonitor(), SchemaWatchSchedule())
         while true {
             // Return a borrowed socket first, so that its client's next request does not wait for these checks.
@@ -161,9 +166,12 @@ final class WriterThread: Sendable {
             switch nextTurn(plan, notBefore: pausedUntil, nextCheck, handoff) {
             case .job(let job):
                 // A write to deleted files must not be acknowledged.
-                if Instant.now >= nextCheck - Self.checkInterval + Self.busyCheckInterval { nextCheck = checkFiles(store) }
-                let before = store.logPages
+                turnBegan = .now
+                if turnBegan >= nextCheck - Self.checkInterval + Self.busyCheckInterval { nextCheck = checkFiles(store) }
+                let (before, wasHolding, revision) = (store.logPages, store.migrations.isHoldingTables, store.clusterRecordRevision)
                 run(job, store)
+                if revision != store.clusterRecordRevision { migrations.jobEnded(in: store) }
+                if wasHolding, !store.migrations.isHoldingTables { state.withLock { $0.queue.unpark(dueAt: nil) } }
                 finishJob()
                 pausedUntil = pause(pages: store.logPages - before)
             case .finishCheckpoint:
@@ -191,7 +199,11 @@ final class WriterThread: Sendable {
 
     private func run(_ job: WriterJob, _ store: Store) {
         switch job.work {
+        case _ where job.plannedAt ?? store.migrations.count != store.migrations.count:
+            job.abandon(.outdatedPlan)
         case .alone(let run):
+            // An interactive transaction cannot be run again, and it is not known which tables it will write.
+            if job.isLease, store.migrations.isHoldingTables, park(job) { break }
             gate.allow(job.timeout)
             run(store)
         case .transaction(let statements, let key, let answer):
@@ -211,17 +223,19 @@ final class WriterThread: Sendable {
         _ store: Store
     ) {
         let began = Instant.now
-        var answers: [(JobID, @Sendable (Result<TransactionOutcome, StoreError>) -> Void)] = []
+        var answers: [(WriterJob, @Sendable (Result<TransactionOutcome, StoreError>) -> Void)] = []
         let results = store.transactTogether {
             if answers.isEmpty {
-                answers.append((first.id, answer))
+                answers.append((first, answer))
                 return transaction
             }
-            guard answers.count < bounds.group, Instant.now - began < bounds.groupDuration, let job = nextOfGroup() else { return nil }
+            guard answers.count < bounds.group, Instant.now - began < bounds.groupDuration, let job = nextOfGroup(in: store) else {
+                return nil
+            }
             guard case .transaction(let statements, let key, let answer) = job.work else {
                 preconditionFailure("a group must contain only transactions")
             }
-            answers.append((job.id, answer))
+            answers.append((job, answer))
             return shared(job, statements, key)
         }
         schemas.publish(store)
@@ -231,7 +245,12 @@ final class WriterThread: Sendable {
             state.committedTransactions += UInt64(succeeded)
             return state.answered
         }
-        for ((id, answer), result) in zip(answers, results) { answer(result.mapError { explained($0, id) }) }
+        for ((job, answer), result) in zip(answers, results) {
+            if case .failure(let error) = result, error.isMigrationConflict, park(job) {
+                continue
+            }
+            answer(result.mapError { explained($0, job.id) })
+        }
         answered?()
     }
 
@@ -258,9 +277,9 @@ final class WriterThread: Sendable {
             }, willRun: { [gate] in gate.allow(job.timeout, for: texts.next()?.sql) }, didEnd: { [gate] in gate.leave() })
     }
 
-    private func nextOfGroup() -> WriterJob? {
-        state.withLock { state in
-            guard state.phase != .stopping, let job = state.queue.nextOfGroup() else { return nil }
+    private func nextOfGroup(in store: Store) -> WriterJob? {
+        state.withLock { [migrations = store.migrations.count] state in
+            guard state.phase != .stopping, let job = state.queue.nextOfGroup(migrations: migrations) else { return nil }
             // Under the lock, as in `nextTurn`.
             enter(job)
             state.isShared = true
@@ -271,6 +290,7 @@ final class WriterThread: Sendable {
     private func finishJob() {
         let isDrained = state.withLock { state in
             (state.isBusy, state.isShared) = (false, false)
+            if !state.cancelled.isEmpty { state.cancelled = [] }
             return state.phase != .running && state.queue.localCount == 0
         }
         if isDrained { drained.complete(()) }
@@ -291,7 +311,8 @@ final class WriterThread: Sendable {
     ///   - timeout: the limit for each statement, and for encoding the changes as a version. The commit has no limit.
     ///   - answer: called once, on the writer thread in commit order, or immediately if the transaction is refused.
     func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, timeout: Duration?,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, plannedAt: UInt64? = nil,
+        timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         if let timeout, timeout <= .zero { return answer(.failure(.interrupted)) }
@@ -299,7 +320,9 @@ final class WriterThread: Sendable {
             if case .failure(let error) = result, error.isFatal { fatal.complete(error) }
             answer(result)
         }
-        submit(WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer), to: .local)
+        var job = WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer)
+        job.plannedAt = plannedAt
+        submit(job, to: .local)
     }
 
     /// Runs `body` on the writer thread and returns its result.
@@ -371,7 +394,12 @@ final class WriterThread: Sendable {
 
     /// Cancels a transaction. One whose statements have already finished still commits.
     func cancel(_ id: JobID) {
-        if let job = state.withLock({ $0.queue.removeLocal(id) }) {
+        let queued = state.withLock { state in
+            let job = state.queue.removeLocal(id)
+            if job == nil, state.isBusy { state.cancelled.append(id) }
+            return job
+        }
+        if let job = queued {
             job.abandon(.interrupted)
         } else {
             gate.interrupt(id)

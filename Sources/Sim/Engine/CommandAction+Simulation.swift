@@ -9,23 +9,21 @@ extension CommandAction: SimulatedFault {
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
                 let agents = simulation.agents, let availability = process.core.controllers?.availability.current
             else { continue }
-            var client = SimulatedClient(
-                host: host, process: process, store: store, availability: availability, checks: agents,
-                mark: firing * simulation.hosts.count + host.index, random: Random(seed: seed).fork("node", UInt64(host.index)))
-            do throws(StoreError) {
-                guard let outcome = try client.run(command, schema: simulation.sharedSchema) else {
-                    simulation.refuse(at: host)
-                    continue
-                }
+            let (mark, random) = (firing * simulation.hosts.count + host.index, Random(seed: seed).fork("node", UInt64(host.index)))
+            LeasedTransaction(simulation: simulation, host: host, process: process) {
+                [unowned simulation, unowned host, unowned process, unowned store, unowned agents] () throws(StoreError) in
+                var client = SimulatedClient(
+                    host: host, process: process, store: store, availability: availability, checks: agents, mark: mark, random: random)
+                guard let outcome = try client.run(command, schema: simulation.sharedSchema) else { return simulation.refuse(at: host) }
                 simulation.faultEffects.mark(firing)
                 simulation.chargeSyncs(to: host)
                 for chunks in outcome.chunksByVersion { simulation.committed(chunks, process, at: host) }
                 simulation.scheduleSchemaWork(of: host)
                 simulation.checkpointIfLong(at: host)
                 simulation.scheduleTurn(at: host)
-            } catch {
+            } failed: { [unowned simulation, unowned host] error in
                 if error.isOfStorage { simulation.noteFailure(of: error, at: host, "a command") } else { simulation.refuse(at: host) }
-            }
+            }.run()
         }
     }
 }

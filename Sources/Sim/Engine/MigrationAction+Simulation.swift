@@ -6,42 +6,74 @@ extension MigrationAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands else { continue }
-            do throws(StoreError) {
-                let step = try step(at: host, store, in: simulation, firing: firing)
-                if store.ddlRefusal != nil { simulation.agents?.outcome.refusedMigrations += 1 }
-                let before = store.clusterRecordRevision
-                let outcome = try store.transact(step.statements.map { Statement($0) })
-                if store.clusterRecordRevision != before { simulation.agents?.availability.changedSchema(at: host) }
-                simulation.faultEffects.mark(firing)
-                simulation.chargeSyncs(to: host)
-                if let row = step.marked, let version = outcome.version {
-                    simulation.sharedSchema?.acknowledged(row, version: version, by: host)
-                }
-                for chunks in outcome.chunksByVersion { simulation.committed(chunks, process, at: host) }
-                simulation.scheduleSchemaWork(of: host)
-                simulation.scheduleTurn(at: host)
-            } catch {
-                // A statement of the scenario that cannot be parsed would fail at every node.
-                if error.isRefusedMigration, error.detail?.kind != .syntax {
-                    simulation.refuse(at: host)
-                } else {
-                    simulation.noteFailure(of: error, at: host, "a migration")
-                }
+            var client = MigratingClient(simulation: simulation, host: host, process: process, store: store, firing: firing)
+            do throws(StoreError) { try client.choose(from: source) } catch {
+                client.failed(error)
+                continue
             }
+            if store.ddlRefusal != nil { simulation.agents?.outcome.refusedMigrations += 1 }
+            LeasedTransaction(simulation: simulation, host: host, process: process, body: client.run, failed: client.failed).run()
         }
     }
+}
 
-    private func step(at host: SimulatedHost, _ store: Store, in simulation: Simulation, firing: Int) throws(StoreError)
-        -> RandomMigration.Step
-    {
+/// Runs one transaction of a `MigrationAction`, and tells the checks. Its process keeps it while it waits for the lease.
+private struct MigratingClient {
+    unowned let simulation: Simulation
+    unowned let host: SimulatedHost
+    unowned let process: Process
+    unowned let store: Store
+    let firing: Int
+    var step = RandomMigration.Step(statements: [])
+    var recipe: MigrationRecipe?
+
+    /// A number that no other transaction has.
+    private var mark: Int { firing * simulation.hosts.count + host.index }
+
+    mutating func choose(from source: MigrationAction.Source) throws(StoreError) {
         switch source {
-        case .statements(let statements): return RandomMigration.Step(statements: statements)
+        case .statements(let statements): step.statements = statements
         case .random(let seed):
             let files = simulation.scenario.schema + AgentTables.ofConsul
             var migration = RandomMigration(
-                schema: try store.schemaInForce(), protecting: files.flatMap(\.tableNames) + AgentTables.all.map(\.name),
+                schema: DeclaredSchema(tables: try store.schemaInForce().tables.filter { !MigrationRecipe.owns($0) }),
+                protecting: files.flatMap(\.tableNames) + AgentTables.all.map(\.name),
                 random: Random(seed: seed).fork("node", UInt64(host.index)))
-            return migration.step(mark: firing * simulation.hosts.count + host.index)
+            step = migration.step(mark: mark)
+        case .recipe(let seed):
+            var random = Random(seed: seed).fork("node", UInt64(host.index))
+            let recipe = try MigrationRecipe(for: store, wall: host.wall.nanoseconds / 1_000_000, random: &random)
+            (self.recipe, step.statements) = (recipe, recipe.statements(mark: mark))
+        }
+    }
+
+    func run() throws(StoreError) {
+        let (before, seen) = (store.clusterRecordRevision, store.ledger)
+        let old = if let recipe { try store.declaredSchema().table(named: recipe.tableName) } else { DeclaredTable?.none }
+        let outcome =
+            if case .revert(let entry) = recipe {
+                try store.revertSchemaChange(entry.id)
+            } else {
+                try store.transact(step.statements.map { Statement($0) })
+            }
+        if store.clusterRecordRevision != before { simulation.agents?.availability.changedSchema(at: host) }
+        simulation.faultEffects.mark(firing)
+        simulation.chargeSyncs(to: host)
+        if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
+        // The checks read the store, which a disk fault may prevent. The transaction must be announced in any case.
+        if let recipe { try? simulation.agents?.migrations.committed(recipe, mark: mark, outcome, seen: seen, old: old, at: host) }
+        for chunks in outcome.chunksByVersion { simulation.committed(chunks, process, at: host) }
+        simulation.scheduleSchemaWork(of: host)
+        simulation.scheduleTurn(at: host)
+    }
+
+    func failed(_ error: StoreError) {
+        if let recipe { simulation.agents?.migrations.failed(recipe, error, at: host) }
+        // A statement of the scenario that cannot be parsed would fail at every node.
+        if error.isRefusedMigration, error.detail?.kind != .syntax {
+            simulation.refuse(at: host)
+        } else {
+            simulation.noteFailure(of: error, at: host, "a migration")
         }
     }
 }

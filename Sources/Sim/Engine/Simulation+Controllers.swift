@@ -24,6 +24,8 @@ extension Simulation {
                 process.agent?.delaysWrites = isDelaying
                 // A stopping agent refuses the transactions that it has delayed.
                 if !process.isStopping { scheduleCommit(at: host) }
+            case .migration(.send(let bytes, let address)): transport.sendMessage(bytes, from: host, to: address)
+            case .migration(.decided(let decision)): process.agent?.migration.resume.take()?(decision)
             case .report: sendHealthReport(at: host)
             case .log(_, let text, _): referee.recorder?.note(host.index, .sync, text, at: clock.now)
             }
@@ -36,7 +38,7 @@ extension Simulation {
     }
 
     /// - Parameter time: by default, the work takes as long as a read.
-    private func schedule(_ work: ControllerWork, at host: SimulatedHost, _ time: Instant? = nil) {
+    func schedule(_ work: ControllerWork, at host: SimulatedHost, _ time: Instant? = nil) {
         let time = time ?? clock.now + host.diskRandom.duration(in: host.settings.machine.diskRead)
         timeline.heap.push(.controllerWork(host: host.index, processID: host.processID, work), at: time.nanoseconds)
     }
@@ -50,6 +52,7 @@ extension Simulation {
         case .listeners:
             for controller in process.agent?.controllers ?? [] { process.core.controllers?.add(controller, now: clock.now) }
             host.services?.listen()
+        case .migrationRetry: process.agent?.migration.resume.take()?(nil)
         case .schemaReading:
             process.agent?.pausesReading = false
             mirror(at: host)

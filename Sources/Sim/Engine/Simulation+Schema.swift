@@ -73,10 +73,12 @@ extension Simulation {
         }
         scheduleSchemaWork(of: host)
     }
+}
 
-    /// True if SQLite reports a missing table or column in a scenario with schema changes.
-    func isRefusedForSchema(_ error: StoreError) -> Bool {
-        guard changesSchemas, case .sqlite(_, let message, _) = error else { return false }
+extension StoreError {
+    /// True if SQLite reports a missing table or column, or if the table is being migrated. An agent would retry the latter.
+    var isRefusedForSchema: Bool {
+        guard case .sqlite(_, let message, _) = self else { return self == .heldByMigration }
         return message.hasPrefix("no such table") || message.hasPrefix("no such column") || message.contains("has no column named")
     }
 }

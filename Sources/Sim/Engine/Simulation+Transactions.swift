@@ -93,7 +93,7 @@ extension Simulation {
     }
 
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
-        if isRefusedForSchema(error) { return refuse(at: host) }
+        if changesSchemas, error.isRefusedForSchema { return refuse(at: host) }
         if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
         if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
             referee.metrics.transactionsRefused += 1

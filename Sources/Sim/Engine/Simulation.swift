@@ -263,7 +263,7 @@ public final class Simulation {
             deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
         case .caughtUp: agents?.availability.caughtUp(host)
-        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position: break
+        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease: break
         }
     }
 

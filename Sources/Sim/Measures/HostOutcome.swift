@@ -9,6 +9,10 @@ package struct HostOutcome: Sendable {
     package var withheldGroups: UInt64 = 0
     package var confirmedPositions: UInt64 = 0
     package var refusedMigrations: UInt64 = 0
+    package var migrationLeases: UInt64 = 0
+    package var migrationRetries: UInt64 = 0
+    package var unseenWrites: UInt64 = 0
+    package var revertedColumns: UInt64 = 0
     package var conflicts: UInt64 = 0
     package var splitTransactions: UInt64 = 0
     package var reverts: UInt64 = 0
@@ -35,6 +39,10 @@ package struct HostOutcome: Sendable {
         metric("host.withheld_groups", "catch-up groups whose overwritten versions a store left out") { $0.withheldGroups },
         metric("host.confirmed_positions", "transactions without a version that a peer confirmed") { $0.confirmedPositions },
         metric("host.refused_ddl", "transactions of DDL faults that found a host's DDL gate closed") { $0.refusedMigrations },
+        metric("host.migration_leases", "migration leases that were granted") { $0.migrationLeases },
+        metric("host.migration_retries", "migrations that met another one or unseen writes, and ran again") { $0.migrationRetries },
+        metric("host.unseen_writes", "transactions that the hosts report as unseen by a drop at the end") { $0.unseenWrites },
+        metric("host.reverted_columns", "drops of columns that `random-migration` reverted") { $0.revertedColumns },
         metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
         metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
         metric("host.reverts", "drops of tables that were reverted") { $0.reverts },
@@ -75,6 +83,11 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case liveInstances = "live instances are served"
     case deadInstances = "dead instances are not served"
     case watchers = "watchers miss no change"
+    case wholeMigrations = "reads show whole migrations"
+    case migratedWrites = "migrations keep or report writes"
+    case caughtUpMigrations = "migrations wait for catch-up"
+    case revertedValues = "a revert restores all values"
+    case newDefinitions = "statements see new definitions"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -96,6 +109,12 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .liveInstances: ("every host serves each healthy instance that it can reach", "a healthy instance was not served")
         case .deadInstances: ("no host serves an unhealthy or unreachable instance", "a dead instance was served")
         case .watchers: ("a blocking query returns when its host has another answer", "a blocking query missed a change")
+        case .wholeMigrations: ("a host shows a transaction’s DDL and its rows together", "a read showed a part of a migration")
+        case .migratedWrites: ("an acknowledged write survives a migration, or is reported", "a migration lost a write in silence")
+        case .caughtUpMigrations: ("a host drops data only once it has caught up", "a host dropped data before it had caught up")
+        case .revertedValues: ("a revert restores every value that the drop had seen", "a revert left values out")
+        case .newDefinitions:
+            ("a statement sees its transaction’s DDL, whatever the table’s size", "a statement saw a table’s old definition")
         }
     }
 }

@@ -33,6 +33,15 @@ enum ClusterRecordTable {
         return records
     }
 
+    /// The stored value for the kind and key of a record.
+    static func value(of record: ClusterRecord, _ connection: Connection) throws(StoreError) -> [UInt8]? {
+        let statement = try connection.statement("SELECT value FROM \(table) WHERE kind = ?1 AND key = ?2")
+        defer { statement.reset() }
+        try statement.bind(1, Value.text(record.kind.name))
+        try statement.bind(2, Value.text(record.key))
+        return try statement.step() ? statement.blob(0) : nil
+    }
+
     static func statement(for change: ClusterRecordChange) throws(StoreError) -> (sql: String, values: [Value]) {
         switch change {
         case .delete(let kind, let key): return ("DELETE FROM \(table) WHERE kind = ?1 AND key = ?2", [.text(kind.name), .text(key)])

@@ -3,6 +3,16 @@ import PatinaCore
 /// Keeps a catch-up group from being committed without the versions that may have overwritten it (`docs/internals/merging.md`, "Withheld
 /// versions").
 extension ApplyBatch {
+    /// The versions that `mergeDeferred` may merge, as far as they matter for the shared schema.
+    func deferredVersions(requiredBy group: VersionGroup, _ merger: DeferredVersionMerger<some TransactionOwner>) throws(StoreError)
+        -> [DeferredPosition]
+    {
+        guard replica.shared.isActive, usesSavepoints, backlog.deferred.versions > 0, !group.required.isEmpty else { return [] }
+        return try merger.places().filter {
+            replica.pauses.isResuming || group.required[replica.sites.actors[$0.site]]?.contains($0.version) == true
+        }
+    }
+
     /// Merges the deferred versions that a group requires in the group's transaction, because each may be waiting for the other: a deferred
     /// update needs the insertion that it has reduced, and the queue of a resumed table waits for the versions that were refused.
     mutating func mergeDeferred(requiredBy group: inout VersionGroup, _ merger: DeferredVersionMerger<some TransactionOwner>)

@@ -10,6 +10,8 @@ struct ApplyBatch {
         case withSavepoints
         /// A version that is not applied may have overwritten others of the group, so only the chunks that depend on none are safe.
         case withIndependentChunks
+        /// The declarations of a version could not be put into force.
+        case withoutSchemaChanges
     }
 
     let replica: ReplicaState
@@ -21,11 +23,12 @@ struct ApplyBatch {
     private(set) var deferred = VersionSets()
     private(set) var thin: [ChunkID] = []
     /// Set when the batch aborts its transaction. Nil after any other error, such as a failure of the storage.
-    private(set) var suggestedRetry: Retry?
+    var suggestedRetry: Retry?
     /// The versions that became complete, by site.
     private(set) var completed: [(site: Int, versions: IntervalSet)] = []
     /// Each of them has a row in `__patina_versions`.
     private(set) var allHaveRows = true
+    var schema = BatchSchemaChanges()
 
     init(_ backlog: MergeBacklog, usesSavepoints: Bool) {
         replica = backlog.replica
@@ -45,7 +48,8 @@ struct ApplyBatch {
     /// The fast path for a version whose chunks all arrive together: it merges them without buffering. Returns false, without any change,
     /// when the chunks must be applied one by one.
     mutating func applyTogether(_ pieces: ArraySlice<Chunk>) throws(StoreError) -> Bool {
-        guard !usesSavepoints, let last = pieces.last, last.id.version <= replica.numbers.accepted(of: last.id.actor),
+        guard !usesSavepoints, schema.postponed.isEmpty, let last = pieces.last,
+            last.id.version <= replica.numbers.accepted(of: last.id.actor),
             last.id.lastSequence < CellRun.counterLimit, isUnknown(last.id), Self.areWhole(pieces, like: last.id),
             replica.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
         else { return false }
@@ -194,13 +198,14 @@ struct ApplyBatch {
         if let partial, partial.lastSequence != id.lastSequence {
             throw .refused("other chunks say that the version ends at sequence number \(partial.lastSequence)")
         }
-        if !id.isComplete, try mergeInsertedPiece(chunk, partial?.received ?? IntervalSet()) { return }
+        let postponement = schema.postponed.isEmpty ? nil : schema.postponed[ActorVersion(id.actor, id.version)]
+        if !id.isComplete, postponement == nil, try mergeInsertedPiece(chunk, partial?.received ?? IntervalSet()) { return }
         let changeset = try Self.decode(chunk)
         let claimed = try backlog.claimed(by: changeset, of: id)
         var received = partial?.received ?? IntervalSet()
         for range in claimed?.ranges ?? [id.sequences] { received.insert(range) }
         var assembled = AssembledVersion()
-        var unknown = try assembled.addKnown(changeset, of: id, catalog: replica.catalog, isWhole: claimed == nil)
+        var unknown = try assembled.addKnown(changeset, of: id, catalog: replica.catalog, isWhole: claimed == nil) ?? postponement
         let site = try inStore { () throws(StoreError) in try replica.sites.makeOrdinal(of: id.actor, replica.connection) }
         if unknown == nil, received.contains(0...id.lastSequence), partial != nil, !(id.isComplete && claimed == nil) {
             if claimed == nil, try mergeLargeBuffered(chunk, site) { return }
@@ -213,7 +218,8 @@ struct ApplyBatch {
             }
         }
         if let unknown {
-            try buffer(chunk, claimed, site, waitsFor: unknown)
+            let isPartial = received.contains(0...id.lastSequence) ? false : try mayDeclare(unknown, chunk)
+            try buffer(chunk, claimed, site, waitsFor: isPartial ? nil : unknown)
             return
         }
         guard received.contains(0...id.lastSequence) else {
@@ -223,6 +229,14 @@ struct ApplyBatch {
             return
         }
         try mergeAssembled(&assembled, chunk, site, hadPartial: partial != nil)
+    }
+
+    /// Whether the chunk's own version may declare what it lacks. A migration in transit is then partial like any large version, and the
+    /// smaller limit on deferred versions does not apply.
+    private func mayDeclare(_ lack: DeferralReason, _ chunk: Chunk) throws(MergeFailure) -> Bool {
+        if case .pausedTable = lack { return false }
+        let version = ActorVersion(chunk.id.actor, chunk.id.version)
+        return try inStore { () throws(StoreError) in try IncomingDeclarations.begin(version, [chunk], replica) }
     }
 
     /// The fast path for a chunk that only inserts rows, which can be buffered without decoding. Returns false when it needs the general

@@ -35,8 +35,12 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         while try statement.step() {
             bytes += statement.integer(2)
             if bytes > Self.retriedBytes || replica.crashGuard.policy.isIsolating, !versions.isEmpty { break }
-            versions.append(
-                DeferredPosition(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1)))
+            let place = DeferredPosition(written: statement.integer(3), site: Int(statement.integer(0)), version: statement.unsigned(1))
+            // A migration has a step of its own, so that its failure defers nothing else.
+            let version = ActorVersion(replica.sites.actors[place.site], place.version)
+            let isMigration = replica.shared.isActive ? try IncomingDeclarations.begin(version, [], replica) : false
+            if !isMigration || versions.isEmpty { versions.append(place) }
+            if isMigration { break }
         }
         statement.reset()
         guard let end = versions.last else {
@@ -50,8 +54,9 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         replica.schemaWork.retried = end
         var batch = ApplyBatch(backlog, usesSavepoints: true)
         do throws(StoreError) {
-            return try owner.write(changesMemory: true) { () throws(StoreError) in
+            return try batch.write(owner) { batch throws(StoreError) in
                 replica.context.stopCapturing()
+                try batch.prepareSchema(for: [], deferred: versions)
                 for place in versions { try batch.retry(site: place.site, version: place.version) }
                 try batch.writeRanges()
                 replica.context.setCapturing(true)
@@ -92,8 +97,9 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
         guard !places.isEmpty else { return [] }
         if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
         var batch = ApplyBatch(backlog, usesSavepoints: true)
-        return try owner.write(changesMemory: true) { () throws(StoreError) in
+        return try batch.write(owner) { batch throws(StoreError) in
             replica.context.stopCapturing()
+            try batch.prepareSchema(for: [], deferred: places)
             for place in places { try batch.retry(site: place.site, version: place.version) }
             try batch.writeRanges()
             replica.context.setCapturing(true)
@@ -145,6 +151,10 @@ extension ApplyBatch {
     mutating func retry(site: Int, version: UInt64) throws(StoreError) -> RetryOutcome {
         let actor = replica.sites.actors[site]
         guard replica.crashGuard.admit(GuardedWork(actor, version: version)) else { return .refused }
+        if let reason = schema.postponed[ActorVersion(actor, version)] {
+            backlog.deferralReasons.note(reason)
+            return schema.failure?.isPassing == false ? .refused : .waits
+        }
         if try retrySeparately(site: site, actor: actor, version: version) { return .merged }
         let pieces = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: true)
         guard let last = pieces.last?.chunk else { return .waits }

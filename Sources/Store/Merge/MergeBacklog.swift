@@ -14,6 +14,8 @@ final class MergeBacklog {
     /// The size of all stored chunks.
     var buffered = BufferedBytes()
     var courtesy = MergeCourtesy()
+    /// Nil only while the store is being opened.
+    var follower: (any DeclarationFollower)?
     /// A group has ever stopped waiting for deferred versions because of their age.
     var hasWaivedOverdue = false
     /// The last deferred version that fitted the schema, but changed a row whose tombstone has expired.

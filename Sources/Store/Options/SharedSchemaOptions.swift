@@ -16,5 +16,17 @@ package struct SharedSchemaOptions: Hashable, Sendable {
     /// The bytes of disk space that an online rebuild leaves free for other writes, and for the WAL of its own steps.
     package var rebuildReserve: Int64 = 16 << 20
 
+    /// A migration fails if a host does not answer its request for the lease.
+    package var requiresAllHosts = false
+    /// Set only by the simulator.
+    package var mutant: Mutant?
+
+    /// A guard that is switched off, under the name of its `HostMutant`.
+    package enum Mutant: String, Sendable {
+        case unseenWritesIgnored = "unseen-writes-ignored"
+        case archivesTrusted = "archives-trusted"
+        case rebuildsPostponed = "rebuilds-postponed"
+    }
+
     package init(isEnabled: Bool = false) { self.isEnabled = isEnabled }
 }

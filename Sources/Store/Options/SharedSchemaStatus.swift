@@ -42,6 +42,7 @@ package struct SharedSchemaStatus: Hashable, Sendable {
     package var pending: [PendingTable] = []
     package var dropped: [DroppedObject] = []
     package var lost: [LostChange] = []
+    package var unseen: [UnseenWriteSummary] = []
     /// The replicated tables and columns (`table.column`) of this node that the shared schema does not declare.
     package var undeclared: [String] = []
     /// How much of their limit on number or size the declarations take.

@@ -53,8 +53,8 @@ public struct TransactionOutcome: Hashable, Sendable {
     /// them until then.
     package var pendingTables: [String] = []
 
-    /// True if the transaction has both changed the shared schema and written rows. The declarations are then a version of their own, just
-    /// before `version`, and `chunks` has both.
+    /// True if the transaction has both changed the shared schema and written rows, while a host lacks `MemberFeatures.migrations`. The
+    /// declarations are then a version of their own, just before `version`, and `chunks` has both.
     package var hasTwoVersions: Bool { chunks.first?.id.version != chunks.last?.id.version }
 
     /// The chunks of each version, in order.

@@ -61,19 +61,5 @@ enum PauseMark {
     }
 
     /// The lower-case names of a chunk's tables, as far as they can be read. Its rows are not decoded.
-    static func tableNames(in body: [UInt8]) -> [String] {
-        body.withUnsafeBytes { bytes in
-            var cursor = ByteCursor(bytes)
-            var names: [String] = []
-            guard cursor.byte() == ChangesetCodec.format, let count = cursor.varint() else { return names }
-            for _ in 0..<count {
-                guard let size = cursor.varint(), let name = cursor.take(size), let columns = cursor.varint() else { return names }
-                names.append(folded(String(decoding: bytes[name], as: UTF8.self)))
-                for _ in 0..<columns {
-                    guard let size = cursor.varint(), cursor.take(size) != nil else { return names }
-                }
-            }
-            return names
-        }
-    }
+    static func tableNames(in body: [UInt8]) -> [String] { ChunkHeader.tables(in: body).map { folded($0.name) } }
 }

@@ -11,6 +11,9 @@ struct CaptureTranslator {
     /// The changes to all other tables.
     private(set) var data: CaptureBuffer
 
+    /// The ids of the tables in which it wrote a column that it then dropped.
+    private(set) var withDroppedValues = BytewiseSet()
+
     private let buffer: CaptureBuffer
 
     /// - Parameter transaction: must have pinned all events of the buffer.
@@ -41,8 +44,11 @@ struct CaptureTranslator {
         }
     }
 
-    private func payload(of event: CaptureBuffer.Event, _ layout: TableDescription, _ table: Table) throws(StoreError) -> [UInt8] {
+    private mutating func payload(of event: CaptureBuffer.Event, _ layout: TableDescription, _ table: Table) throws(StoreError) -> [UInt8] {
         let values = try finalValues(of: event, table)
+        if event.kind != .update, layout.columns.contains(where: { table.wireColumnNumbers[$0.wireID] == nil }) {
+            withDroppedValues.insert(table.wireID)
+        }
         var written: [Int] = []
         var position = event.payload.lowerBound
         while event.kind != .insert, position < event.payload.upperBound {
@@ -51,6 +57,8 @@ struct CaptureTranslator {
             guard event.kind == .update || head & 1 == 1 else { continue }
             if let number = table.wireColumnNumbers[layout.columns[event.kind == .update ? head : head >> 1].wireID] {
                 written.append(number)
+            } else {
+                withDroppedValues.insert(table.wireID)
             }
         }
         var payload: [UInt8] = []

@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaCore
 
 /// Writes the archived values of a dropped column into the column that a revert has added. They are ordinary replicated writes.
@@ -55,31 +56,89 @@ struct ColumnRestorer {
     }
 
     /// Restores the next values inside the open, capturing transaction. A value that was written since the revert is kept.
-    func step(_ job: Job, rows limit: Int) throws(StoreError) {
-        var next: [Value]?
+    ///
+    /// - Returns: the number of values that were left out because their rows were inserted again since the drop.
+    @discardableResult
+    func step(_ job: Job, rows limit: Int) throws(StoreError) -> Int {
+        var (next, skipped): ([Value]?, Int) = (nil, 0)
         let archive = ColumnArchive(connection)
-        if let table = replica.catalog.table(onWire: job.table), let number = table.wireColumnNumbers[job.target],
-            let entry = try archive.find(table: table.id, column: job.source)
-        {
+        if let table = replica.catalog.table(onWire: job.table), let entry = try archive.find(table: table.id, column: job.source) {
             let portion = try archive.read(entry, after: job.cursor.flatMap { try? PackedKey.decode($0) }, limit: limit)
-            let column = quoted(table.columns[number].name)
-            let key = table.keyColumns.enumerated().map { "\(quoted($1.name)) = ?\($0 + 3)" }.joined(separator: " AND ")
-            // As in a merge, a value that the table rejects today must not stop the others.
-            let update = try connection.prepareUncached(
-                "UPDATE OR IGNORE \(quoted(table.name)) SET \(column) = ?1 WHERE \(key) AND \(column) IS ?2")
-            try update.bind(2, table.columns[number].defaultValue ?? .null)
-            replica.context.updates = nil
+            // Release 0.5.0 did not record what a drop had seen.
+            let seen = try replica.discards()[Discard.Subject(table: job.table, column: job.source)]?.seen
+            var rows: [(key: [Value], value: Value)] = []
             for row in portion.rows {
-                try update.bind(1, row.value)
-                for (offset, value) in row.key.enumerated() { try update.bind(Int32(offset + 3), value) }
-                replica.context.phase = .user
-                defer { replica.context.phase = .own }
-                try update.run()
+                if let seen, let insertion = try clock(of: row.key, in: table)?.sentinel,
+                    seen[replica.sites.actors[insertion.site]]?.contains(insertion.version) != true
+                {
+                    continue
+                }
+                rows.append(row)
             }
-            if let violation = replica.context.excess ?? replica.context.buffer.violation { throw violation }
-            next = portion.next
+            _ = try write(rows, to: job.target, of: table, replacesValues: false)
+            (next, skipped) = (portion.next, portion.rows.count - rows.count)
         }
-        guard let next else { return try connection.execute("DELETE FROM \(Self.table) WHERE id = \(job.rowid)") }
-        try connection.execute("UPDATE \(Self.table) SET cursor = \(Value.blob(PackedKey.encode(next)).literal) WHERE id = \(job.rowid)")
+        if let next {
+            try connection.execute(
+                "UPDATE \(Self.table) SET cursor = \(Value.blob(PackedKey.encode(next)).literal) WHERE id = \(job.rowid)")
+        } else {
+            try connection.execute("DELETE FROM \(Self.table) WHERE id = \(job.rowid)")
+        }
+        return skipped
+    }
+
+    /// Writes the values that the drop had not seen over the archived ones, in the revert's own transaction.
+    ///
+    /// - Returns: the versions with a value that was not kept, or that the table rejects.
+    func restoreUnseenValues(_ job: Job) throws(StoreError) -> Set<ActorVersion> {
+        guard let table = replica.catalog.table(onWire: job.table) else { return [] }
+        var (found, failed): ([(key: [Value], cell: CellChange, version: ActorVersion)], Set<ActorVersion>) = ([], [])
+        try UnseenWrites(replica: replica).scan { discard, write, changeset throws(StoreError) in
+            guard discard.subject == Discard.Subject(table: job.table, column: job.source) else { return true }
+            if let row = changeset?.rows.first, let cell = row.cells.first, let key = try? PackedKey.decode(row.key) {
+                if try clock(of: key, in: table)?.causalLength == row.causalLength { found.append((key, cell, write.version)) }
+            } else {
+                failed.insert(write.version)
+            }
+            return true
+        }
+        found.sort { $0.cell.columnVersion < $1.cell.columnVersion }
+        let rejected = try write(found.map { ($0.key, $0.cell.value) }, to: job.target, of: table, replacesValues: true)
+        return failed.union(rejected.map { found[$0].version })
+    }
+
+    /// Nil if there is no such row.
+    private func clock(of key: [Value], in table: Table) throws(StoreError) -> RowClock? {
+        let find = try table.statements(.findRow)
+        defer { find.reset() }
+        for (offset, value) in key.enumerated() { try find.bind(Int32(offset + 1), value) }
+        guard try find.step() else { return nil }
+        let packed = PackedKey.encode(key)
+        return try replica.clocks.read(table, rowid: find.integer(0), packed, 0..<packed.count, hash: nil)
+    }
+
+    /// Returns the positions of the rows that were not updated.
+    private func write(_ rows: [(key: [Value], value: Value)], to id: String, of table: Table, replacesValues: Bool) throws(StoreError)
+        -> [Int]
+    {
+        guard let number = table.wireColumnNumbers[id] else { return Array(rows.indices) }
+        let column = quoted(table.columns[number].name)
+        let key = table.keyColumns.enumerated().map { "\(quoted($1.name)) = ?\($0 + 3)" }.joined(separator: " AND ")
+        // As in a merge, a value that the table rejects today must not stop the others.
+        let update = try connection.prepareUncached(
+            "UPDATE OR IGNORE \(quoted(table.name)) SET \(column) = ?1 WHERE \(key) AND (\(replacesValues ? 1 : 0) OR \(column) IS ?2)")
+        try update.bind(2, table.columns[number].defaultValue ?? .null)
+        replica.context.updates = nil
+        var missed: [Int] = []
+        for (position, row) in rows.enumerated() {
+            try update.bind(1, row.value)
+            for (offset, value) in row.key.enumerated() { try update.bind(Int32(offset + 3), value) }
+            replica.context.phase = .user
+            defer { replica.context.phase = .own }
+            try update.run()
+            if sqlite3_changes64(connection.handle) == 0 { missed.append(position) }
+        }
+        if let violation = replica.context.excess ?? replica.context.buffer.violation { throw violation }
+        return missed
     }
 }

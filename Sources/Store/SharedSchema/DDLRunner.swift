@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Changes the shared schema inside the open local transaction: it writes the records, and puts them into force as far as that is quick.
 ///
-/// The records are captured like a client's rows. A rollback therefore undoes them, and `finish` only has to separate the two.
+/// The records are captured like a client's rows. A rollback therefore undoes them, and `MigrationCommit` only has to put them first.
 struct DDLRunner {
     private let replica: ReplicaState
 
@@ -63,37 +63,36 @@ struct DDLRunner {
         try change { declarations throws(DDLError) in try declarations.seed(DeclaredSchema(tables: tables), editContext) }.notices
     }
 
-    func revert(_ id: String, by token: String?) throws(StoreError) -> [String] {
+    /// - Parameter acceptsGaps: restores a column although this node may lack some of its values.
+    func revert(_ id: String, by token: String?, acceptsGaps: Bool) throws(StoreError) -> [String] {
         try checkAllowed()
         guard let entry = try SchemaDescriber(replica: replica).history().entry(id: id) else {
             throw StoreError(StoreErrorDetail(.unknownChange), "the history has no change \(id): see `patina schema history`")
         }
         let edit = try change { declarations throws(DDLError) in try declarations.revert(entry, editContext(by: token)) }
-        let (restorer, declarations) = (ColumnRestorer(replica: replica), try replica.declarations())
-        var notices = edit.notices
-        for restored in edit.restoredColumns {
-            guard let table = catalog.table(onWire: restored.table),
-                let column = declarations.table(id: restored.table)?.column(id: restored.to),
-                column.generated == nil, try replica.size(of: table) != .empty
-            else { continue }
-            let archive = try ColumnArchive(connection).find(table: table.id, column: restored.from)
-            guard archive != nil || table.wireColumnNumbers[restored.from] != nil else {
-                throw StoreError(
-                    StoreErrorDetail(.unsupported, table: table.name, column: column.name),
-                    "this node has no values of column \(table.name).\(column.name): the retention has expired, or it had no rows when the "
-                        + "column was dropped. Revert on a node that had them, or add the column again with ALTER TABLE")
-            }
-            try restorer.add(table: restored.table, source: restored.from, target: restored.to)
+        return edit.notices + (try ColumnRevert(replica, self, of: entry, acceptsGaps: acceptsGaps).restore(edit.restoredColumns))
+    }
+
+    /// Marks some of this node's unseen writes as dealt with, on all nodes. Returns their number.
+    func dismissUnseenWrites(where isDismissed: (UnseenGroups.Group) -> Bool) throws(StoreError) -> Int {
+        let groups = try UnseenWrites(replica: replica).groups().open.filter(isDismissed)
+        var dismissed: [(discard: Discard, versions: VersionSets)] = []
+        for group in groups {
+            if dismissed.last?.discard != group.discard { dismissed.append((group.discard, VersionSets())) }
+            dismissed[dismissed.count - 1].versions.insert(
+                IntervalSet(group.version.version...group.version.version), of: group.version.actor)
         }
-        for job in try restorer.jobs() where edit.restoredColumns.contains(where: { $0.table === job.table && $0.to === job.target }) {
-            guard let table = catalog.table(onWire: job.table) else { continue }
-            if try replica.size(of: table) != .large, restorer.isReady(job, declarations) {
-                try restorer.step(job, rows: options.smallTableRows + 1)
-            } else {
-                notices.append("the values of table \(table.name) are restored in the background")
-            }
-        }
-        return notices
+        for (discard, versions) in dismissed { try record([discard], seen: versions, isDismissal: true) }
+        return groups.reduce(0) { $0 + $1.rows }
+    }
+
+    func record(_ discards: [Discard], seen: VersionSets, isDismissal: Bool = false) throws(StoreError) {
+        let record = DiscardRecord(
+            milliseconds: replica.options.wallClock() / 1_000_000, origin: ActorVersion(replica.actor, try replica.upcomingVersion()),
+            isDismissal: isDismissal, discards: discards, seen: seen)
+        try write(record.changes(number: state.transaction?.recordedDiscards ?? 0))
+        state.transaction?.recordedDiscards += 1
+        (state.discards, state.unseen, state.mayHaveWrites) = (nil, nil, true)
     }
 
     /// Removes hidden tables for good, and deletes the records that removed tables no longer need.
@@ -149,6 +148,7 @@ struct DDLRunner {
         try write(edit.changes)
         state.declarations = after
         state.transaction?.tables += edit.tables
+        for id in edit.tables { state.transaction?.changeIDs[id] = edit.changeID }
         if edit.addsDefinitions { state.transaction?.addsDefinitions = true }
         state.isActive = true
         state.reconsider()
@@ -185,7 +185,11 @@ struct DDLRunner {
 
     /// Rebuilds the tables that a statement other than DDL needs in their new form. Returns the notices.
     func prepare(for statement: Statement) throws(StoreError) -> [String] {
-        let ids = try PostponedRebuilds(replica: replica).needed(by: statement)
+        try rebuild(try PostponedRebuilds(replica: replica).needed(by: statement))
+    }
+
+    /// Rebuilds tables inside the transaction. Returns the notices.
+    func rebuild(_ ids: [String]) throws(StoreError) -> [String] {
         guard !ids.isEmpty else { return [] }
         return try undoingOnFailure { () throws(StoreError) in
             let declarations = try replica.declarations()
@@ -226,7 +230,7 @@ struct DDLRunner {
     }
 
     /// A host that lacks rows would copy or convert only some of them, and would repeat a migration that another host has recorded.
-    private static func behind(_ action: String) -> StoreError {
+    static func behind(_ action: String) -> StoreError {
         StoreError(
             StoreErrorDetail(.notPossibleNow),
             "this host has not caught up since it started, so it cannot \(action) yet: retry when it is ready, or use another host. If "
@@ -278,7 +282,9 @@ struct DDLRunner {
     private func begin() throws(StoreError) {
         if state.transaction == nil {
             let usage = catalog.table(named: ClusterRecord.table) == nil ? (0, 0) : try ClusterRecordTable.usage(of: .schema, connection)
-            state.transaction = SchemaTransaction(rollbacks: context.buffer.rollbacks, usage: usage)
+            state.transaction = SchemaTransaction(
+                rollbacks: context.buffer.rollbacks, usage: usage, original: try replica.declarations(),
+                originalTables: catalog.tables.map(\.description))
             context.recorder?.stopRecording()
         }
         pin()
@@ -287,7 +293,7 @@ struct DDLRunner {
     }
 
     /// It must precede every reload of the catalog while the transaction is open.
-    private func pin() {
+    func pin() {
         guard var transaction = state.transaction.take() else { return }
         context.buffer.pinTables(catalog.tables, in: &transaction.layouts)
         state.transaction = transaction
@@ -334,22 +340,5 @@ struct DDLRunner {
         try connection.execute("PRAGMA writable_schema = RESET")
         try replica.reloadCatalog()
         try replica.clocks.refresh(fromStart: true)
-    }
-
-    /// Separates the captured changes into those of the records and all others.
-    ///
-    /// - Returns: also the ids of the tables that wait for a rebuild.
-    func finish() throws(StoreError) -> (records: CaptureBuffer, data: CaptureBuffer, pending: [String]) {
-        pin()
-        guard let transaction = state.transaction else { preconditionFailure("the transaction has changed the schema") }
-        if transaction.addsDefinitions, catalog.table(named: ClusterRecord.table) != nil {
-            let remedy = ": drop the tables that you no longer need. They stop counting when db.drop_retention has passed"
-            try ClusterRecordTable.checkGrowth(of: .schema, from: transaction.usage, connection, remedy: remedy)
-        }
-        let translated = try CaptureTranslator(replica, transaction)
-        if state.isBehind, !translated.records.isEmpty, !translated.data.isEmpty {
-            throw Self.behind("change the schema and rows in one transaction")
-        }
-        return (translated.records, translated.data, try PostponedRebuilds(replica: replica).all().map(\.new.id))
     }
 }

@@ -15,23 +15,38 @@ struct DropExpiry {
     }
 
     /// The ids of the next tables to purge. A node that may not run DDL purges nothing, because it may have missed a revert.
-    var tables: [String] {
+    func tables() throws(StoreError) -> [String] {
         guard replica.shared.refusal == nil else { return [] }
         let limit = min(limit, replica.shared.purgeHorizon - retention)
-        return Array(declarations.expiredTables(droppedBefore: limit).prefix(Self.stepTables))
+        let awaited = try awaitedSubjects()
+        let expired = declarations.expiredTables(droppedBefore: limit).filter { !awaited.contains(Discard.Subject(table: $0, column: "")) }
+        return Array(expired.prefix(Self.stepTables))
+    }
+
+    /// What has unseen writes stays revertible until an operator has dealt with them.
+    private func awaitedSubjects() throws(StoreError) -> Set<Discard.Subject> {
+        Set(try UnseenWrites(replica: replica).groups().open.map(\.discard.subject))
     }
 
     /// The archives that no revert can use any longer.
     func archives(besides jobs: [ColumnRestorer.Job]) throws(StoreError) -> [ColumnArchive.Entry] {
-        try ColumnArchive(replica.connection).entries().filter { entry in
+        let awaited = try awaitedSubjects()
+        return try ColumnArchive(replica.connection).entries().filter { entry in
             guard let id = replica.catalog.table(withID: entry.table)?.wireID else { return !replica.catalog.lost.contains(entry.table) }
             guard !jobs.contains(where: { $0.table === id && $0.source === entry.column }) else { return false }
+            guard !awaited.contains(Discard.Subject(table: id, column: entry.column)) else { return false }
             return declarations.removedColumns(ofTable: id).first { $0.column.id === entry.column }?.removedAt ?? entry.archivedAt < limit
         }
     }
 
-    /// Deletes the oldest entries of the history, if it is too long.
+    /// Deletes the oldest entries of the history or of the discards, if there are too many.
     func historyPruning() throws(StoreError) -> [ClusterRecordChange] {
+        let discards = try ClusterRecordTable.usage(of: .schemaSeen, replica.connection)
+        if replica.shared.refusal == nil, discards.count > DiscardRecord.countLimit || discards.bytes > DiscardRecord.byteLimit,
+            case let pruning = DiscardRecord.pruning(try replica.records(of: .schemaSeen)), !pruning.isEmpty
+        {
+            return pruning
+        }
         let usage = try ClusterRecordTable.usage(of: .schemaHistory, replica.connection)
         guard replica.shared.refusal == nil, usage.count > SchemaHistory.entryLimit || usage.bytes > SchemaHistory.byteLimit else {
             return []

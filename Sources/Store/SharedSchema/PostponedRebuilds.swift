@@ -28,7 +28,7 @@ struct PostponedRebuilds {
     /// alias with the name of such a table causes a needless rebuild, but never a wrong result.
     func needed(by statement: Statement) throws(StoreError) -> [String] {
         let tables = try all().filter { !$0.new.isHidden }
-        guard !tables.isEmpty else { return [] }
+        guard !tables.isEmpty, replica.options.sharedSchema.mutant != .rebuildsPostponed else { return [] }
         let (names, schema) = (Self.names(in: statement.sql), try replica.declarations().schema)
         return tables.filter { table in
             let indexes = table.new.indexes.filter { table.old.physicalIndex(like: $0) == nil }.map(\.name)

@@ -86,10 +86,46 @@ struct SchemaDescriber {
             }
         }
         status.lost = replica.shared.lost ?? []
+        status.unseen = try unseenSummaries()
         status.undeclared = undeclared(declarations)
         let (usage, kind) = (try ClusterRecordTable.usage(of: .schema, replica.connection), ClusterRecord.Kind.schema)
         status.usedPercent = max(100 * usage.count / kind.countLimit, 100 * usage.bytes / kind.byteLimit)
         return status
+    }
+
+    private func unseenSummaries() throws(StoreError) -> [UnseenWriteSummary] {
+        var (summaries, previous) = ([UnseenWriteSummary](), Discard?.none)
+        // The groups are ordered by their discards.
+        for group in try UnseenWrites(replica: replica).groups().open {
+            if group.discard != previous { summaries.append(UnseenWriteSummary(group.discard)) }
+            summaries[summaries.count - 1].count += group.rows - (group.discard == previous ? 0 : 1)
+            previous = group.discard
+        }
+        return summaries
+    }
+
+    /// The next unseen writes, up to a number and a size.
+    func unseenWrites(after number: Int64) throws(StoreError) -> [UnseenWrite] {
+        let (declarations, limits) = (try replica.declarations(), (count: 1_000, bytes: 1 << 20))
+        var (writes, bytes) = ([UnseenWrite](), 0)
+        try UnseenWrites(replica: replica).scan(after: number) { discard, write, changeset in
+            var write = write
+            if let row = changeset?.rows.first, let ids = changeset?.tables.first?.columns {
+                let table = discard.subject.table
+                let columns = (declarations.table(id: table)?.columns ?? []) + declarations.removedColumns(ofTable: table).map(\.column)
+                // A purge deletes the declarations. An id begins with the first name.
+                let names = row.cells.map { cell in
+                    columns.first { $0.id === ids[cell.column] }?.name ?? String(ids[cell.column].prefix { $0 != "@" })
+                }
+                write.row = UnseenWrite.Row(
+                    key: (try? PackedKey.decode(row.key)) ?? [], isDeleted: row.causalLength & 1 == 0, columns: names,
+                    values: row.cells.map(\.value))
+                bytes += row.key.count + row.cells.reduce(0) { $0 + $1.value.contentBytes }
+            }
+            writes.append(write)
+            return writes.count < limits.count && bytes < limits.bytes
+        }
+        return writes
     }
 
     private func pending(_ declarations: SchemaDeclarations) throws(StoreError) -> [SharedSchemaStatus.PendingTable] {

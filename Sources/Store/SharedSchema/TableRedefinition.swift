@@ -43,6 +43,9 @@ struct TableRedefinition {
         return new.isHidden || old.replicatedColumns.contains { new.column(id: $0.id).map(new.affinity(of:)) != old.affinity(of: $0) }
     }
 
+    /// Whether the rows show other columns or values under the new definition.
+    var affectsRows: Bool { !new.isHidden && old.columns != new.columns || new.columns.contains { old.column(id: $0.id) == nil } }
+
     /// Whether a statement can tell the two apart. It cannot if they differ only in indexes that make queries faster.
     var affectsStatements: Bool {
         func essentials(_ table: DeclaredTable) -> DeclaredTable {

@@ -46,11 +46,7 @@ struct TableTransition {
         var next = target
         var taken = BytewiseSet(target.columns.map { folded($0.name) })
         next.columns = current.columns.enumerated().map { place, column in
-            guard let wanted = target.column(id: column.id) else {
-                var dropped = column
-                dropped.name = Self.freeName(column.name, suffix: "_dropped", &taken)
-                return dropped
-            }
+            guard let wanted = target.column(id: column.id) else { return dropped(column, &taken) }
             return immediate(column, wanted, isInEveryRecord: place < storedColumns)
         }
         for column in target.columns where current.column(id: column.id) == nil {
@@ -61,6 +57,16 @@ struct TableTransition {
         next.indexes.removeAll { unbuilt.contains($0.id) }
         next.constraints.removeAll { unbuilt.contains($0.id) || !$0.columns.allSatisfy(present.contains) }
         return next
+    }
+
+    /// A dropped column until the rebuild removes it. Under its own name it would accept writes, and no insertion may have to name it.
+    private func dropped(_ column: DeclaredColumn, _ taken: inout BytewiseSet) -> DeclaredColumn {
+        var (dropped, suffix) = (column, "__dropped")
+        dropped.name = Self.freeName(column.name.containsBytes(of: suffix) ? column.name : column.name + suffix, suffix: "_", &taken)
+        if column.isNotNull, column.defaultSQL == nil, column.generated == nil {
+            dropped.defaultSQL = "(\(current.shownFill(of: column).readableLiteral))"
+        }
+        return dropped
     }
 
     /// Returns the name, with a suffix if it is taken, and marks the result as taken.

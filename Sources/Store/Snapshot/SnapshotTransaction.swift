@@ -132,6 +132,12 @@ struct SnapshotTransaction {
     }
 
     private func merge(kept chunks: [Chunk], _ empties: [EmptyVersions]) throws(StoreError) {
+        if replica.shared.isActive {
+            replica.shared.declarations = nil
+            defer { replica.shared.declarations = nil }
+            // The snapshot may have brought drops that had not seen these versions.
+            try UnseenWrites(replica: replica).note(chunks, among: try replica.discards())
+        }
         var batch = ApplyBatch(backlog, usesSavepoints: false)
         var rest = chunks[...]
         while let chunk = rest.first {

@@ -109,6 +109,12 @@ final class ReplicaState {
     /// Makes sessions read the schema again after a change that the tables do not have yet.
     func noteNewDeclarations() { schemaRevision += 1 }
 
+    /// Makes sessions plan the statements again that still wait for the writer.
+    func countMigration() {
+        shared.migrations += 1
+        noteNewDeclarations()
+    }
+
     /// Disables triggers on this connection, so that the guards cost nothing. All stay enabled while a table is rebuilt, or if
     /// another program has created triggers.
     func settleTriggers() throws(StoreError) {
@@ -145,11 +151,12 @@ final class ReplicaState {
 
     func nextVersion() throws(StoreError) -> UInt64 { try numbers.next(heard: ledger.head(of: actor), wall: options.wallClock()) }
 
+    /// The version that the open transaction will get, without reserving it.
+    func upcomingVersion() throws(StoreError) -> UInt64 { try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock()) }
+
     /// Lets SQL ask which version the current transaction will get.
     func showNextVersion() {
-        connection.nextVersion = { [unowned self] () throws(StoreError) in
-            try numbers.upcoming(heard: ledger.head(of: actor), wall: options.wallClock())
-        }
+        connection.nextVersion = { [unowned self] () throws(StoreError) in try upcomingVersion() }
         // The schema may already have caused the other functions to be registered.
         if connection.hasBackportedFunctions { _ = NextVersionFunctions.install(on: connection) }
     }

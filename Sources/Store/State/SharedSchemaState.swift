@@ -9,7 +9,10 @@ final class SharedSchemaState {
     /// See `Store.purgeHorizon`.
     var purgeHorizon = Int64.max
     /// The resolved records; nil when they must be read again.
-    var declarations: SchemaDeclarations?
+    var declarations: SchemaDeclarations? { didSet { (discards, unseen) = (nil, nil) } }
+    /// Each is nil when it must be read again.
+    var discards: Discards?
+    var unseen: UnseenGroups?
     /// The schema changes of the open transaction; nil if it has made none.
     var transaction: SchemaTransaction? { didSet { hasTransaction = transaction != nil } }
     @exclusivity(unchecked) private(set) var hasTransaction = false
@@ -36,6 +39,16 @@ final class SharedSchemaState {
 
     /// See `Store.isBehindPeers`.
     var isBehind = false
+    /// See `Store.migrations.support` and `Store.migrations.broker`.
+    var support = MigrationSupport.complete
+    var broker: MigrationClaim.Broker?
+    /// The ids of the tables that another host is migrating.
+    var heldTables = BytewiseSet() { didSet { isHolding = !heldTables.isEmpty } }
+    @exclusivity(unchecked) private(set) var isHolding = false
+    /// See `StoreMigrations.count`.
+    @exclusivity(unchecked) var migrations: UInt64 = 0
+    /// Why a peer's migration was deferred although this node has all that it needs.
+    var mergeFailure: StoreError?
 
     init(isActive: Bool) { self.isActive = isActive }
 
@@ -68,6 +81,14 @@ struct SchemaTransaction {
     var rollbacks: Int
     /// The size of the records before the transaction.
     var usage: ClusterRecordTable.Usage
+    /// The declarations before it.
+    let original: SchemaDeclarations
+    /// By table, the id of its last change of that table.
+    var changeIDs: BytewiseDictionary<String> = [:]
+    /// The tables before it.
+    let originalTables: [TableDescription]
+    /// The number of its `DiscardRecord`s.
+    var recordedDiscards = 0
 }
 
 extension ReplicaState {

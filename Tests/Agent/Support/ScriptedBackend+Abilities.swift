@@ -14,7 +14,9 @@ extension ScriptedBackend: SessionSQLProvider, SchemaAccess, SurveyAccess, Enrol
 
     package var isSchemaShared: Bool { false }
     package func schemaState() async throws(StoreError) -> SchemaState { throw .closed }
-    package func revertSchemaChange(_ id: String) async throws(StoreError) -> TransactionOutcome { throw .closed }
+    package func revertSchemaChange(_ id: String, acceptsGaps: Bool) async throws(StoreError) -> TransactionOutcome { throw .closed }
+    package func unseenWrites(after number: Int64) async throws(StoreError) -> [UnseenWrite] { throw .closed }
+    package func dismissUnseenWrites(of changeID: String) async throws(StoreError) -> TransactionOutcome { throw .closed }
 
     package func beginSurvey(window: Duration) async throws(StoreError) -> UInt64 { throw .closed }
     package func fetchSurvey(_ id: UInt64) async throws(StoreError) -> SurveyProgress { throw .closed }

@@ -1,3 +1,4 @@
+import PatinaProtocol
 import PatinaStore
 import Testing
 
@@ -36,6 +37,23 @@ import Testing
         let order = drain(&queue)
         #expect(order == control + local + operations)
         #expect(queue.isEmpty)
+    }
+
+    @Test("writer queue: parked transactions block nothing, can be cancelled, run again when due, and are given up in the end")
+    func parked() throws {
+        var queue = WriterQueue(bounds: bounds { $0.local = 2 })
+        let ids = [JobID.next(), .next(), .next()]
+        #expect(ids.map { queue.park(job($0), now: .zero) } == [true, true, false])
+        #expect(queue.isEmpty && queue.nextRetry == Instant.zero + WriterQueue.retryDelays.lowerBound)
+        #expect(queue.removeLocal(ids[1])?.id == ids[1])
+        let others = fill(&queue, .local, 2)
+        queue.unpark(dueAt: .zero)
+        #expect(drain(&queue) == others)
+        queue.unpark(dueAt: queue.nextRetry)
+        let next = queue.next()
+        let retried = try #require(next)
+        #expect(retried.id == ids[0])
+        #expect(queue.park(retried, now: Instant.zero + WriterQueue.retryLimit) == false)
     }
 
     @Test("writer queue: delayed transactions are bounded, can be cancelled, block nothing, and run in order afterwards")

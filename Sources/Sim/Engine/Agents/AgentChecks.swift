@@ -12,6 +12,7 @@ final class AgentChecks {
     let keys: KeyChecker
     let tokens: TokenChecker
     let drops: DropChecker
+    let migrations: MigrationChecker
     let handovers: HandoverChecker
     let reads: ReadChecker
     let positions: PositionChecker
@@ -31,6 +32,7 @@ final class AgentChecks {
         availability = AvailabilityChecker(findings, hosts: hosts)
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
+        migrations = MigrationChecker(findings, scenario: scenario, hosts: hosts)
         handovers = HandoverChecker(findings, hosts: hosts)
         reads = ReadChecker(findings, scenario: scenario, hostCount: hosts.count, oracle: oracle)
         positions = PositionChecker(findings, hosts: hosts)
@@ -54,6 +56,7 @@ final class AgentChecks {
     /// A client reads at a host. That happens once a second, and whenever the store has done something that could split a transaction.
     func read(at host: SimulatedHost, losses: SchemaLosses) {
         reads.check(host, losses: losses)
+        if !reads.isSuspended { migrations.read(at: host) }
         positions.check(host)
     }
 
@@ -61,6 +64,7 @@ final class AgentChecks {
         if case .snapshot(.installed) = reply { return read(at: host, losses: losses) }
         guard case .applied = reply, case .apply(let chunks, let empties) = task, let ledger = host.ledger else { return }
         let group = VersionGroup(chunks: chunks, empties: empties)
+        if !reads.isSuspended, chunks.contains(where: { $0.controlTable != nil }) { migrations.read(at: host) }
         guard group.omitsCells else { return }
         let isStored =
             group.chunks.allSatisfy { ledger.contains($0.id) }
@@ -91,6 +95,7 @@ final class AgentChecks {
         checkPeriodically()
         let running = hosts.filter(\.isUp)
         drops.finish(members: running)
+        if !reads.isSuspended { migrations.finish(members: running) }
         for host in running {
             keys.checkKeys(of: host)
             findings.outcome.retiredRanges += UInt64(host.process?.agent?.identities.ownRanges.count(where: \.isRetired) ?? 0)

@@ -6,7 +6,7 @@ import PatinaSimMeasures
 final class AgentFindings {
     /// Something that a host's status may report.
     enum Report: Hashable {
-        case repeatedIdentities, purgedKeys, differingRows, lostSchemaChange
+        case repeatedIdentities, purgedKeys, differingRows, lostSchemaChange, unseenWrites
     }
 
     var outcome = HostOutcome()
@@ -42,6 +42,7 @@ final class AgentFindings {
             if symptom.subject.hasPrefix(Symptom.identitiesSubject) { reports[.repeatedIdentities, default: [:]][host.index] = clock.now }
             if symptom.subject == Symptom.lateKeysSubject { reports[.purgedKeys, default: [:]][host.index] = clock.now }
             if symptom.subject.hasPrefix(Symptom.lostRevertSubject) { reports[.lostSchemaChange, default: [:]][host.index] = clock.now }
+            if symptom.subject.hasPrefix(Symptom.unseenSubject) { reports[.unseenWrites, default: [:]][host.index] = clock.now }
             if symptom.kind == .differingRows || symptom.subject == Symptom.undeclaredSubject {
                 reports[.differingRows, default: [:]][host.index] = clock.now
             }

@@ -90,6 +90,7 @@ package enum ControllerWork {
     case listeners
     /// The pause between two readings of the schema is over.
     case schemaReading
+    case migrationRetry
     case job(HostJob)
 }
 

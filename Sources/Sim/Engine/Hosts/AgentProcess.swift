@@ -19,6 +19,7 @@ final class AgentProcess {
     var urgentWrites = 0
     /// `HostOutput.delayWrites`
     var delaysWrites = false
+    let migration = PendingMigration()
 
     init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile) {
         schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)

@@ -33,7 +33,7 @@ extension SimulatedHost {
         (host.store.sharedSchema.allowsLocalConstraints, host.store.sharedSchema.host) = (true, name)
         host.store.sharedSchema.dropRetention = settings.dropRetention
         // Simulated tables are small, and the online rebuild must run too.
-        host.store.sharedSchema.smallTableRows = 16
+        host.store.sharedSchema.smallTableRows = 4
         return host
     }
 
@@ -50,7 +50,7 @@ extension SimulatedHost {
     private var withheldFeatures: MemberFeatures {
         guard nextWire != .earlier else { return MemberFeatures(rawValue: .max) }
         // Only agents use these.
-        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema, .positions]
+        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema, .migrations, .positions]
         // A light node has no database to snapshot.
         if !settings.machine.copies || light != nil { features.insert(.snapshots) }
         if !settings.machine.reportsHealth { features.insert(.healthReports) }

@@ -65,5 +65,5 @@ final class SQLRunner {
 
 extension StoreError {
     /// True if the error comes from the storage and not from the statement. In a simulation, only the step limit interrupts a statement.
-    var isOfStorage: Bool { isFatal || isPassing && self != .interrupted || self == .closed }
+    var isOfStorage: Bool { isFatal || isPassing && self != .interrupted && !isMigrationConflict || self == .closed }
 }

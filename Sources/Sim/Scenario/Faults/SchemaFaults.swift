@@ -21,6 +21,8 @@ package struct MigrationAction: FaultAction {
         case statements([String])
         /// The statements depend on the node's schema at the time, so only their seed is planned.
         case random(seed: UInt64)
+        /// The same for a `MigrationRecipe`.
+        case recipe(seed: UInt64)
     }
 
     package let nodes: [Int]
@@ -60,6 +62,12 @@ extension FaultKind {
             lasts: false, notLive: migrationsNotLive
         ) { planning in
             planning.whole(MigrationAction(nodes: planning.nodes(), source: .random(seed: planning.random.next())))
+        },
+        FaultKind(
+            "random-migration", "each of the nodes inserts a row, migrates a table with its rows, or reverts the drop of a column",
+            keys: [.select], lasts: false, notLive: migrationsNotLive
+        ) { planning in
+            planning.whole(MigrationAction(nodes: planning.nodes(), source: .recipe(seed: planning.random.next())))
         },
     ]
 }

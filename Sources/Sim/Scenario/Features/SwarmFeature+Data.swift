@@ -94,10 +94,14 @@ extension SwarmFeature {
 
     static let controllers: [SwarmFeature] = [
         SwarmFeature(
-            name: "shared-schema", faultKinds: ["random-ddl", "ddl"], bits: ["sharedSchema"], recordKinds: ["schema", "schema_history"],
-            metrics: ["host.refused_ddl"], exclusions: oneKindOfSchema
+            name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "ddl"], bits: ["sharedSchema", "migrations"],
+            recordKinds: ["schema", "schema_history", "schema_seen"],
+            metrics: [
+                "host.refused_ddl", "host.migration_leases", "host.migration_retries", "host.unseen_writes", "host.reverted_columns",
+            ], exclusions: oneKindOfSchema
         ) { draw in
             draw.repeatedly("random-ddl", every: "2s")
+            draw.repeatedly("random-migration", every: "2s", ("select", "2 random"))
             // A version without the cells of a dropped column waits 30 seconds for a peer that has them.
             draw.settle(within: .seconds(70))
             draw.fault("ddl", [("sql", #"["CREATE INDEX IF NOT EXISTS items_name ON items (name)"]"#)])

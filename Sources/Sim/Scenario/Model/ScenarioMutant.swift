@@ -27,6 +27,11 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case evidenceIgnored = "evidence-ignored"
     case tablesAppliedApart = "tables-applied-apart"
     case foreignIndexTrusted = "foreign-index-trusted"
+    case migrationsSplit = "migrations-split"
+    case unseenWritesIgnored = "unseen-writes-ignored"
+    case lagIgnored = "lag-ignored"
+    case archivesTrusted = "archives-trusted"
+    case rebuildsPostponed = "rebuilds-postponed"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -57,6 +62,11 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .evidenceIgnored: "a host trusts the stored results of every member that is present"
         case .tablesAppliedApart: "the catalog applies the checks of a commit before its services"
         case .foreignIndexTrusted: "a blocking query waits until the host's index exceeds the client's, wherever that came from"
+        case .migrationsSplit: "a host replicates a transaction's DDL ahead of its rows, as release 0.5.0 does"
+        case .unseenWritesIgnored: "a host discards the writes that a drop had not seen"
+        case .lagIgnored: "a host drops data before it has caught up"
+        case .archivesTrusted: "a host reverts the drop of a column from an archive that lacks values"
+        case .rebuildsPostponed: "a large table keeps its old definition until its transaction has committed"
         }
     }
 }

@@ -191,6 +191,6 @@ package struct MarkedRow: Sendable {
 extension StoreError {
     /// True if the statement does not suit the schema or the rows, which is expected of random and concurrent migrations.
     package var isRefusedMigration: Bool {
-        detail != nil || [.noSuchTable, .noSuchColumn, .constraintFailed, .datatypeMismatch].contains(code)
+        detail != nil || isMigrationConflict || [.noSuchTable, .noSuchColumn, .constraintFailed, .datatypeMismatch].contains(code)
     }
 }

@@ -1,0 +1,22 @@
+import PatinaProtocol
+import PatinaStore
+
+/// A client's transaction that needs the migration lease.
+///
+/// An agent's writer waits for the lease inside the transaction. A simulated store cannot wait, so the transaction is rolled back, and runs
+/// again at the moment at which the lease is granted.
+final class PendingMigration {
+    /// What the transaction has asked for, if it did not get it.
+    var claim: MigrationClaim?
+    /// The lease, while the transaction runs again.
+    var grant: (tables: [String], notices: [String])?
+    /// Continues the transaction that is waiting: with the decision, or with nil to try again.
+    var resume: ((Result<[String], StoreError>?) -> Void)?
+
+    /// The store's `MigrationClaim.Broker`.
+    func take(_ wanted: MigrationClaim) throws(StoreError) -> [String] {
+        if let grant, wanted.tables.allSatisfy(grant.tables.containsBytewise) { return grant.notices }
+        claim = wanted
+        throw .otherMigration
+    }
+}

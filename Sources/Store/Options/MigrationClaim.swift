@@ -1,0 +1,80 @@
+import PatinaCore
+
+/// What a transaction that drops, converts or moves data needs from the other members before it commits
+/// (`docs/internals/migrations.md`).
+package struct MigrationClaim: Hashable, Sendable {
+    /// Obtains the lease while the transaction is open. It returns the notices for the client, or throws to roll back.
+    package typealias Broker = (MigrationClaim) throws(StoreError) -> [String]
+
+    /// The ids of the tables that it changes or writes, without the built-in ones.
+    @Bytewise package var tables: [String]
+    /// The versions that it has seen.
+    package var seen: VersionSets
+    /// How long the transaction has taken, as a retry will. The engine sets it.
+    package var duration = Duration.zero
+
+    package init(tables: [String], seen: VersionSets) { (self.tables, self.seen) = (tables, seen) }
+
+    /// What a member has written that another host's migration has not seen.
+    package enum Missed: Sendable { case nothing, writes, migration }
+}
+
+/// Whether the other hosts have `MemberFeatures.migrations`.
+package enum MigrationSupport: Sendable {
+    /// One of them lacks it.
+    case lacking
+    /// The features of some are not known, because they have been down since this host started.
+    case unknown
+    case complete
+}
+
+/// A row that a host wrote while another host dropped or converted its table or column.
+package struct UnseenWrite: Hashable, Sendable {
+    /// Its place in the list, after which a listing can continue.
+    package var number: Int64
+    package var summary: UnseenWriteSummary
+    package var version: ActorVersion
+    /// Milliseconds since 1970.
+    package var writtenAt: Int64
+    /// Nil if the limit on the kept writes was reached, so that only the version is known.
+    package var row: Row?
+
+    package struct Row: Hashable, Sendable {
+        package var key: [Value]
+        package var isDeleted: Bool
+        /// The names of the written columns, and their values.
+        package var columns: [String]
+        package var values: [Value]
+    }
+}
+
+/// The unseen writes to one table or column.
+package struct UnseenWriteSummary: Hashable, Sendable {
+    /// The id of the schema change.
+    package var changeID: String
+    /// The names at the time of the change. There is no column if the whole table was dropped.
+    package var table: String
+    package var column: String?
+    package var isConversion: Bool
+    package var count = 1
+}
+
+/// The errors of transactions that a migration was in the way of. They are values, because the cases of `StoreError` are frozen.
+extension StoreError {
+    package static let otherMigration = rolledBack("another host has changed the schema in the meantime, or is doing so")
+    package static let migrationMissedWrites = rolledBack("another host has written to its tables in the meantime")
+    package static let migrationTimedOut = rolledBack("a host, which the agent's log names, did not hold its writes in time")
+    package static let heldByMigration = busy(message: "another host is migrating a table that the transaction writes: retry shortly")
+    /// A peer's migration has arrived since the transaction's statements were planned.
+    package static let outdatedPlan = busy(message: "the schema was migrated in the meantime: try again")
+
+    private static func rolledBack(_ reason: String) -> StoreError {
+        .busy(message: "the migration was rolled back, because \(reason): run the transaction again")
+    }
+
+    /// The same transaction may succeed in a moment.
+    package var isMigrationConflict: Bool {
+        guard case .busy = self else { return false }
+        return [.otherMigration, .migrationMissedWrites, .migrationTimedOut, .heldByMigration].contains(self)
+    }
+}

@@ -1,0 +1,65 @@
+import PatinaCore
+
+/// What an engine uses of a store for migrations: the lease, and the unseen writes (`docs/internals/migrations.md`).
+package struct StoreMigrations {
+    let store: Store
+
+    private var replica: ReplicaState { store.replica }
+
+    /// Unless all hosts can follow, a transaction with DDL replicates as in release 0.5.0. The engine sets it.
+    package var support: MigrationSupport {
+        get { replica.shared.support }
+        nonmutating set { replica.shared.support = newValue }
+    }
+
+    /// Without one, migrations take no lease.
+    package var broker: MigrationClaim.Broker? {
+        get { replica.shared.broker }
+        nonmutating set { replica.shared.broker = newValue }
+    }
+
+    /// Grows with each commit that merges a peer's migration, or converts a column here.
+    package var count: UInt64 { replica.shared.migrations }
+
+    package var isHoldingTables: Bool { replica.shared.isHolding }
+
+    /// Refuses the clients' writes to these tables from now on, and to no others.
+    package func hold(tables ids: [String]) {
+        replica.shared.heldTables = BytewiseSet(ids.filter { replica.options.builtIn.entry(named: $0) == nil })
+        // A restore of a column may have waited.
+        if ids.isEmpty { replica.shared.mayHaveWrites = true }
+    }
+
+    /// What this node's own versions, apart from those in `seen`, have done to the held tables and to the schema.
+    package func missed(by seen: IntervalSet) throws(StoreError) -> MigrationClaim.Missed {
+        try store.checkUsable()
+        try store.refreshStaleMemory()
+        var (unseen, missed) = (VersionSets(), MigrationClaim.Missed.nothing)
+        unseen.insert((replica.ledger[replica.actor]?.complete ?? IntervalSet()).subtracting(seen), of: replica.actor)
+        try replica.readStored(unseen) { chunk throws(StoreError) in
+            if PauseMark.tableNames(in: chunk.body).contains(where: replica.shared.heldTables.contains) { missed = .writes }
+            if IncomingDeclarations.changesSchema(chunk) { missed = .migration }
+            return missed != .migration
+        }
+        return missed
+    }
+
+    /// The next of the writes that a drop or a conversion had not seen; empty after the last one.
+    package func unseenWrites(after number: Int64 = 0) throws(StoreError) -> [UnseenWrite] {
+        try store.describer().unseenWrites(after: number)
+    }
+
+    /// Clears the problem for those unseen writes of a change that this node has, on all nodes. `rowsAffected` is their number.
+    package func dismissUnseenWrites(of changeID: String) throws(StoreError) -> TransactionOutcome {
+        try store.checkUsable()
+        var count = 0
+        var outcome = try store.sharedSchema.changeSchema { runner throws(StoreError) in
+            count = try runner.dismissUnseenWrites { $0.discard.changeID == changeID }
+            guard count == 0 else { return [] }
+            throw StoreError(
+                StoreErrorDetail(.unknownChange), "this host has no unseen writes of change \(changeID): see `patina schema unseen`")
+        }
+        outcome.results[0].rowsAffected = count
+        return outcome
+    }
+}

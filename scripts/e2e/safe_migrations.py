@@ -1,0 +1,137 @@
+"""Migrations that move or drop data, on real agents: the lease, what readers see meanwhile, and the writes that one has missed."""
+
+import concurrent.futures
+import json
+import threading
+
+import postgres_clients
+import shared_schema
+from support import Agent, Workspace, check, check_equal, cpu_bound, time_limit, wait_until
+
+USERS = "CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, name TEXT);"
+RECIPE = [
+    "CREATE TABLE new_users (id INTEGER PRIMARY KEY, name TEXT)", "INSERT INTO new_users SELECT id, name FROM users", "DROP TABLE users",
+    "ALTER TABLE new_users RENAME TO users"]
+
+
+def fill(agent: Agent, rows: int) -> None:
+    numbers = f"WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < {rows})"
+    agent.client().execute(f"{numbers} INSERT INTO users SELECT i, 'first' || i || ' last' || i FROM s")
+
+
+def wait_for_users(agents: list[Agent], rows: int) -> None:
+    wait_until(lambda: all(agent.client().scalar("SELECT count(*) FROM users") == rows for agent in agents), 60, f"{rows} rows everywhere")
+
+
+def cluster(workspace: Workspace, count: int, rows: int, db: str = "") -> list[Agent]:
+    agents = shared_schema.cluster(workspace, count, schema=USERS, db=db)
+    wait_until(lambda: agents[0].client().transact(["CREATE TABLE done (number INTEGER PRIMARY KEY)"]).status == 200, 60, "DDL", 0.1)
+    fill(agents[0], rows)
+    wait_for_users(agents, rows)
+    shared_schema.wait_for_rollout(agents[0])
+    return agents
+
+
+def problems(agent: Agent) -> list[str]:
+    return [text for text in agent.client().request("GET", "/v1/status").json["problems"] if "patina schema unseen" in text]
+
+
+def test_recipe_under_writes(workspace: Workspace) -> None:
+    """While one host replaces a table, another keeps writing and reading it. No write fails or is lost, and no read finds fewer rows."""
+    agents = first, second = cluster(workspace, 2, 2_000)
+    stop, written = threading.Event(), [0]
+
+    def write() -> None:
+        client = second.client()
+        while not stop.is_set():
+            client.execute(f"INSERT INTO users VALUES ({10_000 + written[0]}, 'concurrent')")
+            written[0] += 1
+            check_equal(client.scalar("SELECT count(*) FROM users"), 2_000 + written[0], "the rows at the writing host")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            for _ in range(3):
+                goal = written[0] + 10
+                wait_until(lambda goal=goal: written[0] >= goal or writer.done(), 60, "further writes")
+                first.client().execute(*RECIPE)
+        finally:
+            stop.set()
+        writer.result()
+    wait_for_users(agents, 2_000 + written[0])
+    check_equal([agent.cli("schema", "unseen").stdout for agent in agents], ["", ""], "the unseen writes")
+
+
+def test_same_migration_everywhere(workspace: Workspace) -> None:
+    """Three hosts run one migration at once. It takes effect once, and the others fail on its entry in the version table."""
+    agents = cluster(workspace, 3, 100)
+    migration = ["INSERT INTO done VALUES (1)", *RECIPE, "INSERT INTO users (name) VALUES ('admin')"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        answers = list(pool.map(lambda agent: agent.client(60).transact(migration), agents))
+    failures = [answer.text for answer in answers if answer.status != 200]
+    check(len(failures) == 2 and all("UNIQUE" in text for text in failures), f"the failures: {failures}")
+    shared_schema.wait_for_content(agents, "the migrated table")
+    check_equal(agents[0].client().scalar("SELECT count(*) FROM users"), 101, "the rows")
+
+
+def test_positions_cover_ddl(workspace: Workspace) -> None:
+    """A query that waits for the version of a DDL statement finds its table or column."""
+    first, second = cluster(workspace, 2, 1)
+    for number in range(10):
+        table = (f"CREATE TABLE t{number} (a)", f"SELECT a FROM t{number}")
+        column = (f"ALTER TABLE users ADD c{number}", f"SELECT c{number} FROM users")
+        for statement, query in (table, column):
+            result = first.client().transact([statement]).json
+            answer = second.client().request("POST", f"/v1/queries?after={result['actor_id']}:{result['version']}", json.dumps(query))
+            check(answer.status == 200 and "error" not in answer.text, f"{query}: {answer.text}")
+
+
+def test_unreachable_host(workspace: Workspace) -> None:
+    """A migration names the host that it could not reach. That host's writes are reported, printed and dismissed."""
+    agents = first, second = cluster(workspace, 2, 3)
+    first.terminate()
+    second.client().execute("INSERT INTO users VALUES (7, 'it''s new')", "DELETE FROM users WHERE id = 2")
+    second.terminate()
+    first.configure("gossip", "strict_readiness = false")
+    first.configure("db", 'migrations = "all-hosts"')
+    first.start()
+    wait_until(lambda: "cannot be reached and db.migrations" in first.client().transact(RECIPE).text, 60, "the refusal", 0.2)
+    first.terminate()
+    first.edit('"all-hosts"', '"reachable-hosts"')
+    first.start()
+    answer = wait_until(lambda: (answer := first.client().transact(RECIPE)).status == 200 and answer, 60, "the migration", 0.2)
+    check("went ahead without" in answer.text and f":{second.gossip_port}" in answer.text, f"the notice: {answer.text}")
+    second.start()
+    wait_until(lambda: all(problems(agent) for agent in agents), 60, "both hosts report the writes", 0.2)
+    first.cli("status", "--check", expect=3)
+    writes = [json.loads(line) for line in first.cli("schema", "unseen", "--json").stdout.splitlines()]
+    found = sorted((write["table"], write["key"], write["deleted"], write["values"]) for write in writes)
+    check_equal(found, [("users", ["2"], True, {}), ("users", ["7"], False, {"name": "'it''s new'"})], "the unseen writes")
+    check("users  (7)  name = 'it''s new'" in second.cli("schema", "unseen").stdout, "the writes as text")
+    first.cli("schema", "dismiss", "no-such-change", expect=1)
+    check_equal(first.cli("schema", "dismiss", writes[0]["change"]).stdout, "dismissed 2 unseen writes\n", "the dismissal")
+    wait_until(lambda: not any(problems(agent) for agent in agents), 60, "the problem is gone on both hosts", 0.2)
+
+
+@cpu_bound
+@time_limit(300)
+def test_alembic_at_every_replica(workspace: Workspace) -> None:
+    """Three applications write continuously and run the same ten migrations at their start. Each runs once, and no write is lost."""
+    hosts = postgres_clients.Pair(workspace, count=3)
+    hosts.psql("CREATE TABLE users (id bigint PRIMARY KEY, name text)", "CREATE TABLE runs (migration integer)")
+    fill(hosts.agents[0], 50_000)
+    wait_for_users(hosts.agents, 50_000)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        reports = list(pool.map(lambda node: json.loads(hosts.python("migrating_application.py", str(node), node=node)), range(3)))
+    check_equal([report["failures"] for report in reports], [[], [], []], "the writers' errors")
+    keys = sorted([*range(1, 50_001), *(key for report in reports for key in report["acknowledged"])])
+    wait_for_users(hosts.agents, len(keys))
+    for agent in hosts.agents:
+        client = agent.client()
+        wait_until(lambda client=client: client.query("SELECT * FROM alembic_version") == [["10"]], 60, "the last migration")
+        check_equal(client.query("SELECT migration FROM runs ORDER BY 1"), [[number] for number in range(1, 11)], "the migrations that ran")
+        check_equal(client.query("SELECT name FROM roles ORDER BY 1"), [["admin"], ["reader"]], "the seeded rows")
+        rows = client.query("SELECT id, first, last, status, CAST(credit AS REAL) FROM users ORDER BY id")
+        wrong = [row for key, row in zip(keys, rows, strict=True) if row != [key, f"first{key}", f"last{key}", "new", 1.5 * (key <= 100)]]
+        check_equal(wrong[:3], [], f"wrong rows at {agent.name}")
+        check_equal(agent.cli("schema", "unseen").stdout, "", "the unseen writes")

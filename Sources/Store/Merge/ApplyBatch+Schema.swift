@@ -20,8 +20,9 @@ struct BatchSchemaChanges {
     var hasOtherRows = false
     /// The declarations before the batch; nil as long as it has not met any.
     var original: SchemaDeclarations?
-    /// It changes declarations, and does so together with rows or by discarding data.
+    /// The batch changes declarations.
     var hasNewRecords = false
+    /// One of its versions has both declarations and rows, or drops or converts data.
     var hasMigration = false
     /// The migrations that stay deferred even if the tables of their rows exist. Never iterated.
     var postponed: [ActorVersion: DeferralReason] = [:]

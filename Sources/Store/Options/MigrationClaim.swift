@@ -6,7 +6,7 @@ package struct MigrationClaim: Hashable, Sendable {
     /// Obtains the lease while the transaction is open. It returns the notices for the client, or throws to roll back.
     package typealias Broker = (MigrationClaim) throws(StoreError) -> [String]
 
-    /// The ids of the tables that it changes or writes, without the built-in ones.
+    /// The ids of the tables in which it writes, drops or converts something, without the built-in ones.
     @Bytewise package var tables: [String]
     /// The versions that it has seen.
     package var seen: VersionSets
@@ -59,13 +59,13 @@ package struct UnseenWriteSummary: Hashable, Sendable {
     package var count = 1
 }
 
-/// The errors of transactions that a migration was in the way of. They are values, because the cases of `StoreError` are frozen.
+/// The errors of transactions that conflict with a migration. They are values, because the cases of `StoreError` are frozen.
 extension StoreError {
     package static let otherMigration = rolledBack("another host has changed the schema in the meantime, or is doing so")
     package static let migrationMissedWrites = rolledBack("another host has written to its tables in the meantime")
     package static let migrationTimedOut = rolledBack("a host, which the agent's log names, did not hold its writes in time")
     package static let heldByMigration = busy(message: "another host is migrating a table that the transaction writes: retry shortly")
-    /// A peer's migration has arrived since the transaction's statements were planned.
+    /// A migration has committed since the transaction's statements were planned.
     package static let outdatedPlan = busy(message: "the schema was migrated in the meantime: try again")
 
     private static func rolledBack(_ reason: String) -> StoreError {

@@ -45,8 +45,7 @@ final class MigrationChecker {
     private var drops: [Drop] = []
     /// The ids of the tables that were migrated as in release 0.5.0.
     private var exempt: [String] = []
-    /// The hosts that lacked the record that shares the schema, until they are ready and have their tables. Meanwhile they may have
-    /// declarations without tables, or the empty tables of a snapshot.
+    /// The hosts that got declarations before the record that shares the schema, and have not created those tables yet.
     private var joining: [Int] = []
 
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost]) {
@@ -129,17 +128,16 @@ final class MigrationChecker {
         }
         if !store.isSchemaShared {
             if !joining.contains(host.index) { joining.append(host.index) }
-        } else if host.process?.core.controllers?.readiness.isReady != false,
-            declared.tables.allSatisfy({ $0.isHidden || inForce.table(id: $0.id) != nil })
-        {
+        } else if declared.tables.allSatisfy({ $0.isHidden || inForce.table(id: $0.id) != nil }) {
             joining.removeAll { $0 == host.index }
         }
-        guard !joining.contains(host.index) else { return }
         for fill in fills where isIntact(fill.commit) && has(fill, in: declared) {
             let (name, version) = (fill.column ?? fill.table, fill.commit.version)
             if !host.has(version) {
                 findings.violated(.wholeMigrations, "node:\(host.index) declares \(name) without the rows of version \(version.version)")
-            } else if !has(fill, in: inForce), fill.column == nil || fill.hasRows && inForce.table(id: fill.table) != nil {
+            } else if !joining.contains(host.index), !has(fill, in: inForce),
+                fill.column == nil || fill.hasRows && inForce.table(id: fill.table) != nil
+            {
                 // A column without values may wait for an online rebuild.
                 findings.violated(.wholeMigrations, "node:\(host.index) has applied version \(version.version) and lacks its \(name)")
             }

@@ -26,11 +26,15 @@ struct SchemaTextEditor {
     private let connection: Connection
     /// By lower-case name. Triggers have a namespace of their own, and are left out.
     private var byName: BytewiseDictionary<Object> = [:]
+    /// The guard triggers are left out, because they are most of a schema.
     private var byTable: BytewiseDictionary<[Object]> = [:]
+
+    private static let isGuard = "(type = 'trigger' AND instr(name, '\(Table.guardInfix)') > 0)"
 
     init(_ connection: Connection) throws(StoreError) {
         self.connection = connection
-        let rows = try connection.prepareUncached("SELECT rowid, type, name, tbl_name, sql IS NULL FROM sqlite_schema")
+        let rows = try connection.prepareUncached(
+            "SELECT rowid, type, name, tbl_name, sql IS NULL FROM sqlite_schema WHERE NOT \(Self.isGuard)")
         while try rows.step() {
             let object = Object(
                 rowid: rows.integer(0), type: rows.text(1), name: rows.text(2), table: rows.text(3), isAutomatic: rows.integer(4) != 0)
@@ -54,23 +58,27 @@ struct SchemaTextEditor {
             }
         }
         var obsolete: [String] = []
+        var changed: [Row] = []
+        for edit in edits { for row in try rows(of: edit, &obsolete) where try !isStored(row) { changed.append(row) } }
+        // A new or dropped index changes no text, and then SQLite need not parse the whole schema again.
+        guard !changed.isEmpty else { return }
+        let renamed = edits.filter(\.isRenamed)
         try connection.editSchema { () throws(StoreError) in
             let update = try connection.prepareUncached(
                 "UPDATE sqlite_schema SET name = ?2, tbl_name = ?3, sql = coalesce(?4, sql) WHERE rowid = ?1")
-            for edit in edits {
-                for row in try rows(of: edit, &obsolete) {
-                    try update.bind(1, row.object.rowid)
-                    try update.bind(2, text: row.name)
-                    try update.bind(3, text: row.table)
-                    try update.bind(4, row.sql.map { Value.text($0) } ?? .null)
-                    try update.run()
-                }
-                if edit.isRenamed { try deleteGuards(of: edit.shape.name) }
+            for row in changed {
+                try update.bind(1, row.object.rowid)
+                try update.bind(2, text: row.name)
+                try update.bind(3, text: row.table)
+                try update.bind(4, row.sql.map { Value.text($0) } ?? .null)
+                try update.run()
             }
+            guard !renamed.isEmpty else { return }
+            let tables = renamed.flatMap { Self.parts(of: $0.shape.name) }.map { quotedText($0) }.joined(separator: ", ")
+            try connection.execute("DELETE FROM sqlite_schema WHERE \(Self.isGuard) AND tbl_name COLLATE NOCASE IN (\(tables))")
         }
         try checkSchemaLoads()
         for name in obsolete { try connection.execute("DROP INDEX \(quoted(name))") }
-        let renamed = edits.filter(\.isRenamed)
         for edit in renamed { for table in Self.parts(of: edit.to.physicalName) { try connection.makeGuards(table) } }
         for list in ["sqlite_sequence", "__patina_cleanup"] where byName[list] != nil { try rename(renamed, in: list) }
         for edit in renamed where byName["sqlite_stat1"] != nil {
@@ -130,12 +138,11 @@ struct SchemaTextEditor {
         return rows
     }
 
-    private func deleteGuards(of table: String) throws(StoreError) {
-        for part in Self.parts(of: table) {
-            for object in byTable[folded(part)] ?? [] where object.type == "trigger" && object.name.containsBytes(of: Table.guardInfix) {
-                try connection.execute("DELETE FROM sqlite_schema WHERE rowid = \(object.rowid)")
-            }
-        }
+    private func isStored(_ row: Row) throws(StoreError) -> Bool {
+        guard row.name === row.object.name, row.table === row.object.table else { return false }
+        guard let sql = row.sql else { return true }
+        let stored = try connection.prepareUncached("SELECT sql FROM sqlite_schema WHERE rowid = \(row.object.rowid)")
+        return try stored.step() && stored.text(0) === sql
     }
 
     /// SQLite reports a schema that it cannot load as corruption, which would stop the store although a rollback repairs it.

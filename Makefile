@@ -284,6 +284,9 @@ bench-postgres: deps-nightly release ## Run pgbench against the PostgreSQL port 
 measure-rebuild: deps release ## Measure how long writes wait during schema changes of a million rows, beside plain SQLite (OPTIONS="--rows 100000")
 	python3 scripts/measure/rebuild.py --patina $(RELEASE) $(OPTIONS)
 
+measure-ddl: deps release ## Measure single DDL statements on a schema of 500 tables, beside plain SQLite (OPTIONS="--tables 100")
+	python3 scripts/measure/ddl.py --patina $(RELEASE) $(OPTIONS)
+
 measure-guided: deps release ## Count the seeds that swarms need to find mistakes, with guidance and without: results/guided.md (OPTIONS="--help")
 	python3 scripts/measure/guided.py --patina $(RELEASE) $(OPTIONS)
 

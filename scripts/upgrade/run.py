@@ -22,6 +22,7 @@ sys.path.insert(0, str(ROOT / "scripts/e2e"))
 
 import discovery  # noqa: E402
 import regions  # noqa: E402
+import schema_changes  # noqa: E402
 import shared_schema  # noqa: E402
 from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until  # noqa: E402
 
@@ -248,6 +249,10 @@ def rolling_upgrade(workspace, old, new):
     check_databases(agents, new)
 
 
+def has_shared_schema(patina: pathlib.Path) -> bool:
+    return tuple(map(int, run([patina, "--version"]).stdout.split()[-1].split(".")[:2])) >= (0, 5)
+
+
 def move_to_shared_schema(workspace, old, new):
     """three nodes with schema files are upgraded and moved to the shared schema one by one, and refuse DDL until all can follow"""
     agents = start(workspace, [old, old, old])
@@ -273,8 +278,7 @@ def move_to_shared_schema(workspace, old, new):
     restart(agents[0], shares=False)
     restart(agents[1], shares=False)
     restart(agents[0], shares=True)
-    release = tuple(map(int, run([old, "--version"]).stdout.split()[-1].split(".")[:2]))
-    check_refused("0.5.0" if release < (0, 5) else 'db.schema = "files"')
+    check_refused('db.schema = "files"' if has_shared_schema(old) else "0.5.0")
     restart(agents[2], shares=False)
     check_refused('db.schema = "files"')
     restart(agents[1], shares=True)
@@ -380,12 +384,16 @@ def main():
     parser.add_argument("--patina", default=".build/release/patina", help="the executable of this build")
     parser.add_argument("--keep", action="store_true", help="keep the directories of the clusters")
     stories = [rolling_upgrade, move_to_shared_schema, mixed_clusters, old_joins_new, discovery.services_in_rolling_upgrade,
-               discovery.health_in_mixed_clusters, discovery.services_by_snapshot, not_slower]
+               discovery.health_in_mixed_clusters, discovery.services_by_snapshot, schema_changes.schema_files_in_rolling_upgrade,
+               schema_changes.shared_schema_in_rolling_upgrade, not_slower]
     parser.add_argument("--only", choices=[story.__name__ for story in stories], help="run this one alone")
     arguments = parser.parse_args()
     named = pathlib.Path(arguments.previous)
     old = named.resolve() if named.is_file() else build(arguments.previous)
     new = pathlib.Path(arguments.patina).resolve()
+
+    if not has_shared_schema(old):
+        stories.remove(schema_changes.shared_schema_in_rolling_upgrade)
 
     failed = 0
     stories = [story for story in stories if arguments.only in (None, story.__name__)]

@@ -2,7 +2,7 @@ import PatinaCore
 
 /// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
 extension Store {
-    /// From now on, the store records its current merge in `note`, which has four words and must outlive the store.
+    /// From now on, the store records its current merge or schema work in `note`, which has four words and must outlive the store.
     ///
     /// - Parameter recordFatalError: called when the recorded work has caused a fatal error.
     package func guardMerges(note: UnsafeMutablePointer<UInt64>, recordFatalError: @escaping () -> Void) {
@@ -14,10 +14,26 @@ extension Store {
     /// to fetch the rest.
     @discardableResult
     package func adopt(_ policy: MergePolicy) -> Bool {
-        let hasReleased = !replica.crashGuard.policy.quarantined.isSubset(of: policy.quarantined)
+        let released = replica.crashGuard.policy.quarantined.subtracting(policy.quarantined)
         replica.crashGuard.policy = policy
-        if hasReleased { replica.schemaWork.schemaChanged() }
-        return hasReleased
+        guard !released.isEmpty else { return false }
+        replica.schemaWork.schemaChanged()
+        if released.contains(where: { $0.kind == .table }) { replica.shared.reconsider() }
+        // What fails again stays among the reported problems.
+        if released.contains(where: { $0.kind == .derived }) { try? derived.retryDerivedData(self) }
+        return true
+    }
+
+    /// Whether work no longer needs to be done, because its version is complete or its definition has changed.
+    package func isObsolete(_ work: GuardedWork) -> Bool {
+        if let version = work.version { return ledger.isComplete(version.actor, version.version) }
+        guard replica.crashGuard.policy.quarantined.contains(work) else { return false }
+        switch work.kind {
+        case .schema: return isSchemaShared || (replica.crashGuard.schemaFiles ?? work) != work
+        case .table: return (try? declaredSchema())?.tables.contains { GuardedWork(following: $0) == work } == false
+        case .derived: return (try? derived.isDefined(work)) == false
+        case .version, .row, .merges, .snapshot, .template: return false
+        }
     }
 
     /// Performs `StoreTask.apply` with a transaction for each version. Reduced and empty versions are correct only together with the

@@ -23,14 +23,18 @@ extension Store {
     }
 
     func apply(_ files: [SchemaFile], allowDestructive: Bool) throws(StoreError) -> SchemaReport {
+        let work = files.allSatisfy(options.builtInTables.contains) ? nil : GuardedWork(applying: files)
+        if let work { replica.crashGuard.schemaFiles = work }
         let script = try derived.omittingSuspendedIndexes(from: try SchemaScript(files), self)
         let notes = try SchemaEditor(replica).recoverLostTables(script, self)
         let migration = SchemaMigration(script, localVersions)
         let plan = try migration.plan(allowDestructive: allowDestructive)
         var report = SchemaReport()
         if !plan.isEmpty {
-            // A table may be larger than the memory.
-            report = try withBoundedMemory { () throws(StoreError) in try migration.apply(plan, self) { _ = try? checkpoint() } }
+            report = try replica.guarding(work) { () throws(StoreError) in
+                // A table may be larger than the memory.
+                try withBoundedMemory { () throws(StoreError) in try migration.apply(plan, self) { _ = try? checkpoint() } }
+            }
         }
         report.notes = notes + report.notes
         return report

@@ -79,7 +79,12 @@ public final class Store: TransactionOwner {
     ///
     /// - Throws: `StoreError.corrupt` when the file is damaged, truncated or not a database; `StoreError.sqlite` when it cannot be opened
     ///   or written; `StoreError.busy` when another store has it open.
-    public init(_ location: StoreLocation, options: StoreOptions) throws(StoreError) {
+    public convenience init(_ location: StoreLocation, options: StoreOptions) throws(StoreError) {
+        try self.init(location, options: options) { _ in }
+    }
+
+    /// - Parameter guardWork: called when the database is locked, and before its rows are read. It may only set up the quarantine.
+    package init(_ location: StoreLocation, options: StoreOptions, guardWork: (Store) -> Void) throws(StoreError) {
         let location = location.resolved
         var lock: DatabaseLock?
         // Held until the connection is closed, also when opening fails.
@@ -163,6 +168,7 @@ public final class Store: TransactionOwner {
         replica.showNextVersion()
         if !options.tombstoneRules.isEmpty { tombstones.openedAt = options.wallClock() }
         if isEmpty { savedMembers = [] }
+        guardWork(self)
         guard !isEmpty || logsWrites else {
             replica.schemaWork = .nothing
             return

@@ -7,6 +7,7 @@
 //   elsewhere                           when it is bound, but another thread crashes
 //   wait                                when it is bound, the thread stops; FILE.waiting is there then
 // And these need no text:
+//   function                            the SQL function cosh crashes on the number 13
 //   render                              a template's thread crashes when it opens a file whose name has POISON
 //   patina-node patina-http             that thread stops before it waits for events; FILE.waiting is there then
 // With PATINA_OTHER_SQLITE in the environment, SQLite claims to be another release.
@@ -97,6 +98,11 @@ const char *sqlite3_column_text(void *statement, int column) {
     const char *text = NEXT(sqlite3_column_text)(statement, column);
     crash_on_result(text, text ? strlen(text) : 0);
     return text;
+}
+
+double cosh(double number) {
+    if (number == 13 && is_planted("function")) crash(0);
+    return NEXT(cosh)(number);
 }
 
 const char *sqlite3_sourceid(void) { return getenv("PATINA_OTHER_SQLITE") ? "another release" : NEXT(sqlite3_sourceid)(); }

@@ -11,9 +11,11 @@ import uuid
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import shared_schema
 from harness import SCHEMA, Agent, Client, Workspace, check, check_equal, free_ports, run, wait_for_equal_dumps, wait_until
 
 POISON = "INSERT INTO rows (id, payload) VALUES (13, 'POISON')"
+POISONED_INDEX = "CREATE INDEX poisoned ON rows (cosh(id));"
 RESTART_LIMIT = 3
 
 
@@ -39,6 +41,9 @@ class Victim(Agent):
 
     def ids(self) -> list[int]:
         return [row[0] for row in self.client().query("SELECT id FROM rows ORDER BY id")]
+
+    def has_index(self, name: str) -> bool:
+        return bool(self.client().query(f"SELECT 1 FROM sqlite_schema WHERE name = '{name}'"))
 
     def supervise(self, is_done: Callable[[], object] = lambda: True) -> list[int]:
         """Restarts the agent as systemd would, until it serves with something in quarantine. Returns its exit codes."""
@@ -170,6 +175,58 @@ def test_held_value(workspace: Workspace) -> None:
     victim.fault.unlink()
     victim.cli("quarantine", "retry")
     wait_for_equal_dumps([source, victim], 30)
+
+
+def test_schema_files(workspace: Workspace) -> None:
+    """A new index kills the agent on a stored row at each start. It serves with its old tables, and other files release the entry."""
+    victim = Victim(workspace, "function").start()
+    victim.client().execute(POISON)
+    victim.terminate()
+    (victim.directory / "schema.sql").write_text(SCHEMA + POISONED_INDEX)
+    check_equal(victim.start(wait=False).supervise(), [-signal.SIGSEGV] * 2, "exit codes")
+    check_equal(([entry["kind"] for entry in victim.quarantined()], victim.ids()), (["schema"], [13]), "the quarantine and the rows")
+    check("quarantined" in victim.cli("reload", expect=1).stderr, "a reload does not name the quarantine")
+    (victim.directory / "schema.sql").write_text(SCHEMA + "CREATE INDEX harmless ON rows (abs(id));")
+    victim.cli("reload")
+    wait_until(lambda: victim.has_index("harmless") and not victim.quarantined(), 30, "the other files are applied")
+
+
+def test_derived_data(workspace: Workspace) -> None:
+    """Another SQLite crashes on a row of an index, or of a stored column. Only that one is left out, until the row is gone."""
+    table = "CREATE TABLE rows (id INTEGER NOT NULL PRIMARY KEY, payload TEXT{}); CREATE INDEX sound ON rows (abs(id));"
+    for schema in (table.format("") + POISONED_INDEX, table.format(", curve AS (cosh(id)) STORED")):
+        victim = Victim(workspace, "", schema=schema).start()
+        victim.client().execute(POISON, "INSERT INTO rows (id) VALUES (1)")
+        victim.terminate()
+        victim.fault.write_text("function")
+        victim.environment["PATINA_OTHER_SQLITE"] = "1"
+        check_equal(victim.start(wait=False).supervise(), [-signal.SIGSEGV] * 2, "exit codes")
+        victim.terminate()
+        check_equal([(entry["kind"], entry["table"]) for entry in victim.start().quarantined()], [("derived", "rows")], "the quarantine")
+        check_equal((victim.ids(), victim.has_index("sound"), victim.has_index("poisoned")), ([1, 13], True, False), "rows and indexes")
+        victim.client().execute("DELETE FROM rows WHERE id = 13")
+        victim.cli("quarantine", "retry")
+        wait_until(lambda victim=victim: "table rows" not in str(victim.status().get("problems")), 30, "the data is rebuilt")
+        check_equal(victim.has_index("poisoned"), POISONED_INDEX in schema, "the index in the end")
+        victim.terminate()
+
+
+def test_online_rebuild(workspace: Workspace) -> None:
+    """The rebuild for another host's index kills the agent. Other tables still follow, and dropping the index releases the entry."""
+    source = shared_schema.start(workspace, "source", [])
+    victim = Victim(workspace, "function", [source], schema="")
+    numbers = "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 10000)"
+    source.client().execute("CREATE TABLE rows (id INTEGER PRIMARY KEY)")
+    source.client().execute(f"{numbers} INSERT INTO rows SELECT i FROM n")
+    shared_schema.wait_for_content([source, shared_schema.share(victim).start()], "the rows")
+    source.client().execute(POISONED_INDEX)
+    check_equal(victim.supervise(), [-signal.SIGSEGV] * 2, "exit codes")
+    source.client().execute("CREATE TABLE other (id INTEGER PRIMARY KEY)")
+    source.client().execute("INSERT INTO rows VALUES (-1)")
+    shared_schema.wait_for_content([source, victim], "later changes")
+    check_equal([(entry["kind"], entry["table"]) for entry in victim.quarantined()], [("table", "rows")], "the quarantine")
+    source.client().execute("DROP INDEX poisoned")
+    wait_until(lambda: "quarantined" not in str(victim.status().get("problems")), 60, "the entry is released")
 
 
 def test_large_versions(workspace: Workspace) -> None:

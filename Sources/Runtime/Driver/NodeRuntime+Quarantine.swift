@@ -4,22 +4,20 @@ import PatinaProtocol
 import PatinaStore
 
 /// Connects the `Quarantine`, the crash-loop defence, to the store and to the operator's commands.
-extension WriterThread {
-    /// Opens the quarantine and puts the store's merges under it. Call this before anything is merged.
-    func guardMerges(by quarantine: Quarantine) async throws(StoreError) {
-        try await request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
-            quarantine.open()
-            store.guardMerges(note: CrashRecorder.watchThread(), recordFatalError: CrashRecorder.recordFatalError)
-            store.review(quarantine)
-        }
-    }
-}
-
 extension Store {
-    /// Removes the entries whose versions are now complete, and applies the rest to the store. Returns true if work was released.
+    /// Opens the quarantine and puts the store's work under it. Call this on the writer's thread, while the store is being opened.
+    func guardWork(by quarantine: Quarantine) {
+        quarantine.open()
+        guardMerges(note: CrashRecorder.watchThread(), recordFatalError: CrashRecorder.recordFatalError)
+        adopt(quarantine.mergePolicy)
+    }
+
+    /// Removes the obsolete entries, and applies the rest to the store. Returns true if work was released.
     @discardableResult
-    fileprivate func review(_ quarantine: Quarantine) -> Bool {
-        quarantine.prune { work in work.version.map { ledger.isComplete($0.actor, $0.version) } ?? false }
+    func review(_ quarantine: Quarantine) -> Bool {
+        // This may read the database, so it runs outside of the quarantine's lock.
+        let obsolete = quarantine.state.withLock { $0.list.entries }.map(\.work).filter(isObsolete)
+        quarantine.prune { obsolete.contains($0) }
         return adopt(quarantine.mergePolicy)
     }
 }

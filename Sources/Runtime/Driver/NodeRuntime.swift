@@ -116,7 +116,8 @@ public final class NodeRuntime: Sendable {
         do {
             opened = try await WriterThread.open(
                 configuration.location, options: storeOptions, bounds: configuration.writer,
-                maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal)
+                maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal
+            ) { store in configuration.quarantine.map(store.guardWork) }
         } catch {
             watchdog.stop()
             await recorder?.discard(atMost: ShutdownTimeout.recording)
@@ -127,7 +128,11 @@ public final class NodeRuntime: Sendable {
         do {
             let loop = try configuration.loop ?? EventLoop.start(named: "patina-node")
             if configuration.loop == nil { ownLoop = loop }
-            if let quarantine = configuration.quarantine { try await opened.writer.guardMerges(by: quarantine) }
+            if let quarantine = configuration.quarantine {
+                _ = try await opened.writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+                    store.review(quarantine)
+                }
+            }
             let cluster = try await opened.writer.cluster(configured: configuration.cluster, logger: logger)
             let schema = try await opened.writer.applySchemaAtStart(configuration, logger: logger)
             let (applied, schemaFailure) = (schema.report, schema.failure)

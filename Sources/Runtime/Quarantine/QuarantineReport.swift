@@ -13,7 +13,7 @@ package struct QuarantineReport: Hashable, Sendable {
 
     static func id(of work: GuardedWork) -> String {
         if let version = work.version { return "\(version.actor)/\(version.version)" }
-        return work.kind == .row || work.kind == .template ? "\(work.kind)/\(String(work.first, radix: 16))" : "\(work.kind)"
+        return work.kind != .merges && work.kind != .snapshot ? "\(work.kind)/\(String(work.first, radix: 16))" : "\(work.kind)"
     }
 
     /// The name of the signal, or `corruption`.
@@ -36,12 +36,15 @@ package struct QuarantineReport: Hashable, Sendable {
         case .merges: "merging changes from other nodes"
         case .snapshot: "installing a snapshot"
         case .template: "rendering the template \(template ?? id)"
+        case .schema: "applying the schema files"
+        case .table: "applying a schema change to table \(work.table ?? "")"
+        case .derived: "rebuilding an index or the stored generated columns of table \(work.table ?? "")"
         }
     }
 
     /// What is wrong, and what to do.
     package var problem: String {
-        let retry = "run `patina quarantine retry \(id)`"
+        let retry = "run `patina quarantine retry \(id)`" + (entry.work.kind == .schema ? ", then `patina reload`" : "")
         let (effect, fix) =
             switch entry.work.kind {
             case .version: ("this node lacks its changes", "overwrite or delete its rows on another node")
@@ -53,6 +56,9 @@ package struct QuarantineReport: Hashable, Sendable {
                 )
             case .snapshot: ("this node catches up by sync", "fix the cause")
             case .template: ("its file stays as it is", "change the template, or fix its rows")
+            case .schema: ("the tables are unchanged", "change the files, or fix the rows")
+            case .table: ("the change is not in force on this node", "revert the change, or fix the rows")
+            case .derived: ("the index is suspended or the columns keep their values", "change the definition, or fix the rows")
             }
         let crash = entry.signal == 0 ? "ended the agent with a database corruption error" : "crashed the agent with \(cause)"
         let advice = entry.signal == 0 ? "stop the agent, repair what `patina db check` finds" : "upgrade Patina, or \(fix)"

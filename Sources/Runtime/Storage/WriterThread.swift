@@ -104,14 +104,15 @@ final class WriterThread: Sendable {
     /// - Parameter fatal: completed on a fatal storage error.
     static func open(
         _ location: StoreLocation, options: StoreOptions, bounds: WriterLimits,
-        maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>
+        maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>,
+        guardWork: @escaping @Sendable (Store) -> Void = { _ in }
     ) async throws(StoreError) -> Opened {
         let result: Result<Opened, StoreError> = await withCheckedContinuation { continuation in
             startThread(named: "patina-writer") {
                 let store: Store
                 let opened: Opened
                 do throws(StoreError) {
-                    store = try Store(location, options: options)
+                    store = try Store(location, options: options, guardWork: guardWork)
                     do throws(StoreError) {
                         try store.watchClock(against: bootTime)
                         let writer = WriterThread(

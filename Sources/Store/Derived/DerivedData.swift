@@ -50,6 +50,9 @@ struct StoredIndex {
     /// The index's name after `Connection.convertUniqueConstraints`.
     var convertedName: String { origin == .created ? name : String(name.dropFirst("sqlite_".count)) }
 
+    /// Nil if building the index evaluates no expression.
+    var work: GuardedWork? { isDerived ? GuardedWork(deriving: definition, of: table) : nil }
+
     /// All indexes that have a b-tree of their own, in order of name.
     static func all(_ connection: Connection) throws(StoreError) -> [StoredIndex] {
         let rows = try connection.prepareUncached(
@@ -116,6 +119,11 @@ struct StoredIndex {
         // What follows the terms is WHERE and the condition.
         return (terms, source(tokens[start...].dropFirst().prefix { $0.kind != .symbol(UInt8(ascii: ";")) }) ?? "1")
     }
+}
+
+extension TableShape {
+    /// Recomputing the stored generated columns.
+    var derivedWork: GuardedWork { GuardedWork(deriving: sql, of: name) }
 }
 
 extension Connection {

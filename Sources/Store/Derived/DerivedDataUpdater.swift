@@ -97,6 +97,14 @@ final class DerivedDataUpdater {
         return script
     }
 
+    /// Whether the index or table of some work still has the same definition.
+    func isDefined(_ work: GuardedWork) throws(StoreError) -> Bool {
+        if state.suspended.contains(where: { $0.work == work }) { return true }
+        for table in state.staleTables where try connection.shape(of: table)?.derivedWork == work { return true }
+        if try StoredIndex.all(connection).contains(where: { $0.work == work }) { return true }
+        return try MisreadDefault.all(connection).contains { $0.shape.derivedWork == work }
+    }
+
     // MARK: Corrupt indexes
 
     /// Rebuilds all indexes, because SQLite does not say which one is corrupt. Call this outside of a transaction.
@@ -124,7 +132,7 @@ final class DerivedDataUpdater {
         var rest = indexes[...]
         while let index = rest.popFirst() {
             do throws(StoreError) {
-                try changeDerivedData(owner) { () throws(StoreError) in
+                try changeDerivedData(owner, as: index.work) { () throws(StoreError) in
                     try connection.prepareIfPossible("REINDEX main.\(quoted(index.name))")?.run()
                 }
             } catch {
@@ -146,7 +154,7 @@ final class DerivedDataUpdater {
     }
 
     /// Recomputes stale stored columns and creates suspended indexes, as far as the rows allow it now.
-    private func retryDerivedData(_ owner: some TransactionOwner) throws(StoreError) {
+    func retryDerivedData(_ owner: some TransactionOwner) throws(StoreError) {
         if !state.staleTables.isEmpty {
             for table in state.staleTables {
                 guard let cause = try recomputeStoredColumns(of: table, owner) else {
@@ -161,14 +169,17 @@ final class DerivedDataUpdater {
         var remaining: [StoredIndex] = []
         for index in try suspended.all() {
             do throws(StoreError) {
-                try changeDerivedData(owner) { () throws(StoreError) in
+                try changeDerivedData(owner, as: index.work) { () throws(StoreError) in
                     try connection.prepareIfPossible(index.definition)?.run()
                     try suspended.forget(index)
                 }
             } catch {
                 guard error.isRefusedValue || error.isOutOfResources else { throw error }
                 remaining.append(index)
-                let cause = try index.firstFailure(connection) ?? error.description
+                var cause = error.description
+                if !error.isQuarantined {
+                    cause = try replica.guarding(index.work) { () throws(StoreError) in try index.firstFailure(connection) } ?? cause
+                }
                 state.record("the index \(index.name) of table \(index.table) is suspended: \(cause)")
             }
         }
@@ -190,11 +201,11 @@ final class DerivedDataUpdater {
         do throws(StoreError) {
             // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
             let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
-            try changeDerivedData(owner) { () throws(StoreError) in
+            try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
                 cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
             }
         } catch {
-            guard error.isOutOfResources || error.isCorruptIndex else { throw error }
+            guard error.isOutOfResources || error.isCorruptIndex || error.isQuarantined else { throw error }
             return error.description
         }
         try rebuild(try DerivedData(connection).indexes.filter { $0.table === shape.name }, suspendsOnExhaustion: true, owner)
@@ -217,7 +228,7 @@ final class DerivedDataUpdater {
                 try rebuild(try StoredIndex.all(connection).filter { $0.table === table }, suspendsOnExhaustion: false, owner)
                 guard let condition = misread.condition else { continue }
                 var count = 0
-                try changeDerivedData(owner) { () throws(StoreError) in
+                try changeDerivedData(owner, as: misread.shape.derivedWork) { () throws(StoreError) in
                     try replica.clocks.flushOverlay()
                     count = try SchemaEditor(replica).applyDefaults(of: [column], misread.shape, where: condition)
                 }
@@ -244,7 +255,9 @@ final class DerivedDataUpdater {
     }
 
     /// Runs a transaction that creates no version, in bounded memory.
-    private func changeDerivedData(_ owner: some TransactionOwner, _ body: () throws(StoreError) -> Void) throws(StoreError) {
+    private func changeDerivedData(_ owner: some TransactionOwner, as work: GuardedWork? = nil, _ body: () throws(StoreError) -> Void)
+        throws(StoreError)
+    {
         state.isRebuilding = true
         defer { state.isRebuilding = false }
         func run() throws(StoreError) {
@@ -259,10 +272,11 @@ final class DerivedDataUpdater {
                 replica.context.setCapturing(true)
             }
         }
-        try owner.withBoundedMemory(run)
+        try replica.guarding(work) { () throws(StoreError) in try owner.withBoundedMemory(run) }
     }
 }
 
 extension StoreError {
     fileprivate var isOutOfResources: Bool { isOutOfSpace || isOutOfMemory }
+    fileprivate var isQuarantined: Bool { detail?.kind == .notPossibleNow }
 }

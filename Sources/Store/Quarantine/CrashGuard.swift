@@ -26,6 +26,10 @@ struct CrashGuard {
     var unreported: [LedgerChange] = []
     /// What the open transaction has done: one unit of work, or `merges` for several.
     private var blamed: GuardedWork?
+    /// Schema work that is running, which may take several transactions.
+    var schemaWork: GuardedWork? { didSet { suspend() } }
+    /// The work for the schema files that were last given to the store.
+    var schemaFiles: GuardedWork?
 
     /// Whether the next batch has to go through `Store.applyIsolated`.
     var splitsBatches: Bool { (policy.isIsolating || !unreported.isEmpty) && !isSplitting }
@@ -45,8 +49,11 @@ struct CrashGuard {
         return true
     }
 
-    /// Clears the note, because the transaction continues with work other than a merge.
-    func suspend() { note?[0] = 0 }
+    /// Stops blaming the last merge, because the transaction continues with work other than a merge.
+    func suspend() {
+        guard let note else { return }
+        if let schemaWork { schemaWork.write(to: note, policy.isIsolating ? .isolated : []) } else { note[0] = 0 }
+    }
 
     /// Attributes the commit to all work of the transaction.
     func willCommit() {
@@ -60,7 +67,8 @@ struct CrashGuard {
 
     /// Handles a fatal error. A row can cause a corruption error, for example with a stale index, but not an I/O error.
     func failed(with error: StoreError) {
-        guard let note, note[0] != 0 else { return }
+        // Schema work reads whole tables, so a damaged page is the likelier cause there.
+        guard let note, note[0] != 0, blamed != nil else { return }
         switch error {
         case .corrupt: recordFatalError()
         case .sqlite(let code, _, _) where code & 0xFF == 11: recordFatalError()

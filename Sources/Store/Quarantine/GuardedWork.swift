@@ -15,6 +15,12 @@ package struct GuardedWork: Hashable, Sendable {
         case snapshot
         /// Rendering one text of one template.
         case template
+        /// Applying one text of the schema files.
+        case schema
+        /// Putting one declaration of the shared schema into force in the background.
+        case table
+        /// Recomputing one index, or the stored generated columns of one table.
+        case derived
     }
 
     /// The circumstances of the work. The raw values are stored in files.
@@ -43,21 +49,26 @@ package struct GuardedWork: Hashable, Sendable {
     package init(_ actor: ActorID, version: UInt64) { self.init(.version, actor.high, actor.low, version) }
 
     /// A hash of table and key, and the first 16 bytes of the table's name for messages.
-    init(table: String, key: [UInt8]) {
+    init(_ kind: Kind = .row, table: String, key: [UInt8]) {
         var hasher = Fingerprint.Hasher()
         hasher.combine(table)
         hasher.combine(key)
         var name: UInt128 = 0
         for (offset, byte) in table.utf8.prefix(16).enumerated() { name |= UInt128(byte) << (8 * offset) }
-        self.init(.row, hasher.finish().low, UInt64(truncatingIfNeeded: name), UInt64(name >> 64))
+        self.init(kind, hasher.finish().low, UInt64(truncatingIfNeeded: name), UInt64(name >> 64))
     }
+
+    init(applying files: [SchemaFile]) { self.init(.schema, table: "", key: files.flatMap(\.text.utf8)) }
+    init(following table: DeclaredTable) { self.init(.table, table: table.name, key: table.encoded) }
+    /// - Parameter definition: the statement that creates the index, or the table with the columns.
+    init(deriving definition: String, of table: String) { self.init(.derived, table: table, key: Array(definition.utf8)) }
 
     /// Nil unless the work is the merge of a version.
     package var version: ActorVersion? { kind == .version ? ActorVersion(ActorID(high: first, low: second), third) : nil }
 
-    /// The first 16 bytes of the name of a row's table; nil for other work.
+    /// The first 16 bytes of the table's name; nil for work that has no table.
     package var table: String? {
-        guard kind == .row else { return nil }
+        guard [.row, .table, .derived].contains(kind) else { return nil }
         let bytes = [second, third].flatMap { word in (0..<8).map { UInt8(truncatingIfNeeded: word >> (8 * $0)) } }
         return String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
     }

@@ -33,10 +33,13 @@ struct SchemaReconciler<Owner: TransactionOwner> {
             }
             return
         }
-        let batch = Array(due.prefix(state.isolatedSteps > 0 ? 1 : batchSize))
+        // The quarantine knows a batch only by its first table.
+        let policy = replica.crashGuard.policy
+        let isAlone = state.isolatedSteps > 0 || policy.isIsolating || policy.quarantined.contains { $0.kind == .table }
+        let batch = Array(due.prefix(isAlone ? 1 : batchSize))
         state.isolatedSteps = max(0, state.isolatedSteps - 1)
         do throws(StoreError) {
-            let unfinished = try write(declarations) { applier throws(StoreError) in try applier.apply(batch) }
+            let unfinished = try write(batch.first, declarations) { applier throws(StoreError) in try applier.apply(batch) }
             state.rebuilding += unfinished.filter { !rebuilding.contains($0) }
             for id in batch {
                 state.attempts[id, default: 0] += 1
@@ -55,7 +58,7 @@ struct SchemaReconciler<Owner: TransactionOwner> {
         let (declarations, catalog) = (try replica.declarations(), replica.catalog)
         guard let id = state.rebuilding.first else { return }
         do throws(StoreError) {
-            let isDone = try write(declarations) { applier throws(StoreError) in try applier.rebuild(id, .oneStep) }
+            let isDone = try write(id, declarations) { applier throws(StoreError) in try applier.rebuild(id, .oneStep) }
             guard isDone else { return }
             // The table may have become empty, and the values of a restored column may have waited for it.
             (state.isDue, state.mayHaveWrites) = (true, true)
@@ -76,12 +79,14 @@ struct SchemaReconciler<Owner: TransactionOwner> {
     }
 
     private func write<Result>(
-        _ declarations: SchemaDeclarations, _ body: (DeclarationApplier) throws(StoreError) -> Result
+        _ id: String?, _ declarations: SchemaDeclarations, _ body: (DeclarationApplier) throws(StoreError) -> Result
     ) throws(StoreError) -> Result {
-        try owner.write(changesMemory: true) { () throws(StoreError) in
-            replica.context.setCapturing(false)
-            defer { replica.context.setCapturing(true) }
-            return try body(DeclarationApplier(replica: replica, goal: SchemaGoal(declarations)))
+        try replica.guarding(id.flatMap(declarations.table(id:)).map(GuardedWork.init(following:))) { () throws(StoreError) in
+            try owner.write(changesMemory: true) { () throws(StoreError) in
+                replica.context.setCapturing(false)
+                defer { replica.context.setCapturing(true) }
+                return try body(DeclarationApplier(replica: replica, goal: SchemaGoal(declarations)))
+            }
         }
     }
 }

@@ -323,6 +323,27 @@ def test_concurrent_changes(workspace: Workspace) -> None:
     check_equal((len(status["lost"]), [each["keys"] for each in status["violations"]]), (1, [["0", "1"]]), "lost changes and violations")
 
 
+def problems(agent: Agent) -> str:
+    return str(agent.client().request("GET", "/v1/status").json.get("problems"))
+
+
+def test_merged_tables(workspace: Workspace) -> None:
+    """Two hosts create one table while they are apart, and later rename it differently. That is a problem until it is dropped."""
+    agents = first, second = cluster(workspace, 2, schema=NOTES)
+    wait_until(lambda: all(schema_status(agent)["shared"] for agent in agents), 60, "the schema is seeded", 0.1)
+    for agent, other in (agents, reversed(agents)):
+        other.terminate()
+        if agent is second:
+            agent.start()
+        wait_until(lambda agent=agent: agent.client().transact(["CREATE TABLE tmp (v)"]).status == 200, 60, "DDL is accepted", 0.1)
+        agent.client().execute(f"ALTER TABLE tmp RENAME TO of_{agent.name}")
+    first.start()
+    wait_until(lambda: all("are merged" in problems(agent) for agent in agents), 60, "both hosts report it", 0.1)
+    first.cli("status", "--check", expect=3)
+    wait_until(lambda: second.client().transact(["DROP TABLE of_b"]).status == 200, 60, "the drop is accepted", 0.1)
+    wait_until(lambda: not any("are merged" in problems(agent) for agent in agents), 60, "the problem is gone", 0.1)
+
+
 def test_migration_at_start(workspace: Workspace) -> None:
     """A restarted host accepts only additions until it has caught up, so a migration that it retries copies every row."""
     agents = first, second = cluster(workspace, 2, schema=NOTES)

@@ -170,6 +170,13 @@ package final class SchemaController: Controller {
                 Symptom(.unapplied, "this host's schema files need the shared schema, and cannot seed it: \(refusal)", about: "seed"))
         }
         symptoms += Symptom.limited(summary.unseen.map(Symptom.init), more: "more tables and columns with unseen writes")
+        let merged = summary.divergentRenames.map { id in
+            Symptom(
+                .other,
+                "the schema change \(id) renamed a table or column that another host had also created and had renamed differently, so the "
+                    + "two are merged: find it with `patina schema history`, repair its rows, and drop or rename it", about: "merged \(id)")
+        }
+        symptoms += Symptom.limited(merged, more: "more merged tables and columns")
         if summary.isNearLimit {
             let text =
                 "the shared schema has reached \(SchemaSummary.warnedPercent) % of its size limit, beyond which only drops are accepted: "

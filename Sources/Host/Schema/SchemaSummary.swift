@@ -12,6 +12,8 @@ package struct SchemaSummary: Equatable, Sendable {
     var health = SchemaHealth()
     /// The IDs of `SchemaHistory.purgedReverts`.
     var purgedReverts: [String] = []
+    /// The IDs of `SchemaHistory.divergentRenames`.
+    var divergentRenames: [String] = []
     /// When the retention of the oldest dropped table ends, in milliseconds since 1970.
     var firstExpiry: Int64?
     /// The declarations take `warnedPercent` of their limit or more.
@@ -43,6 +45,7 @@ package struct SchemaSummaryReader: Sendable {
     private var history: [SchemaHistoryEntry] = []
     private var revision: UInt64?
     private var purgedReverts: [String] = []
+    private var divergentRenames: [String] = []
     /// For each pending table, the time of its oldest change that is not in force.
     private var since: BytewiseDictionary<Int64> = [:]
 
@@ -61,6 +64,7 @@ package struct SchemaSummaryReader: Sendable {
         if revision != store.clusterRecordRevision {
             let read = try store.schemaHistory()
             (history, purgedReverts) = (read.entries, read.purgedReverts.map(\.id))
+            divergentRenames = read.divergentRenames.map(\.id)
         }
         // A table that has just become pending waits for the changes that have just arrived. After a restart, only its newest is certain.
         var (arrived, newest) = (BytewiseDictionary<Int64>(), BytewiseDictionary<Int64>())
@@ -73,7 +77,7 @@ package struct SchemaSummaryReader: Sendable {
         let times = status.pending.map { ($0.id, since[$0.id] ?? arrived[$0.id] ?? newest[$0.id] ?? 0) }
         since = BytewiseDictionary(times)
         revision = store.clusterRecordRevision
-        summary.purgedReverts = purgedReverts
+        (summary.purgedReverts, summary.divergentRenames) = (purgedReverts, divergentRenames)
         summary.health.setHistory(history.map(\.id))
         summary.health.waitCount = UInt64(status.pending.count)
         let failedFirst = status.pending.filter { $0.failure != nil } + status.pending.filter { $0.failure == nil }

@@ -40,7 +40,7 @@ struct DeclarationEditor {
         switch command {
         case .createTable(let written, let ifNotExists):
             if ifNotExists, declarations.table(named: written.name) != nil { return skip("table '\(written.name)' already exists") }
-            let builder = try TableBuilder(creating: written, isUsed: { [declarations] in declarations.records[$0] != nil }, defaults)
+            let builder = try TableBuilder(creating: written, isUsed: declarations.hasUsed(table:), defaults)
             plan.table = builder.table.id
             try finish(builder)
         case .dropTable(let name, let ifExists, let cascades):

@@ -66,7 +66,7 @@ struct TableBuilder {
     }
 
     private mutating func assign(_ name: String, signature: [UInt8], _ object: (String) -> SchemaRecordKey.Object) -> String {
-        let id = Self.id(for: name, signature: signature) { assigned.contains(object($0)) || records?.contains(object($0)) == true }
+        let id = Self.id(for: name, signature: signature) { assigned.contains(object($0)) || records?.hasUsed(object($0)) == true }
         assigned.insert(object(id))
         return id
     }

@@ -21,6 +21,8 @@ package struct SchemaDeclarations: Sendable {
     /// The tables that have or had a foreign key to a table, by `DeclaredForeignKey.parentTable`.
     private(set) var children: BytewiseDictionary<[String]> = [:]
     private(set) var latest = SchemaStamp.zero
+    /// The ids of tables that `FinalIDs` have replaced.
+    private var provisionalIDs: BytewiseSet = []
 
     /// One transaction deletes the obsolete records of further tables until it has this many.
     private static let obsoleteRecordLimit = 1_024
@@ -110,6 +112,8 @@ package struct SchemaDeclarations: Sendable {
         return (ids + ids.flatMap { children[$0] ?? [] }.filter { seen.insert($0).inserted }).filter { link($0, displaced: []) }
     }
 
+    func hasUsed(table id: String) -> Bool { records[id] != nil || provisionalIDs.contains(id) }
+
     /// The table with its current names and with all foreign keys, including those that are not in force.
     func editableTable(id: String) -> DeclaredTable? {
         guard var table = resolved[id], let constraints = local[id]?.table.constraints else { return nil }
@@ -123,7 +127,10 @@ package struct SchemaDeclarations: Sendable {
         guard let value = SchemaRecordValue(record.value) else { return nil }
         latest = max(latest, value.stamp)
         guard let key = SchemaRecordKey(record.key) else { return nil }
-        if records[key.table] == nil { tableIDs.append(key.table) }
+        if records[key.table] == nil {
+            tableIDs.append(key.table)
+            if let id = FinalIDs.provisional(of: key.table) { provisionalIDs.insert(id) }
+        }
         records[key.table, default: TableRecords(id: key.table)].set(key.object, key.attribute, to: value)
         return key.table
     }

@@ -26,7 +26,7 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
     package let author: String
     package let statement: String
     /// The id of the table that the statement names.
-    package let table: String?
+    package internal(set) var table: String?
     var writes: [Write]
     /// False if `writes` is incomplete, or if the change is final.
     package internal(set) var isRevertible: Bool
@@ -69,6 +69,33 @@ package struct SchemaHistory: Hashable, Sendable {
             }
         }
         return purged.sorted().compactMap { restored[$0] }.map { entries[$0] }
+    }
+
+    /// The newest rename of each table or column that several nodes created under one name, and then renamed differently. They have
+    /// probably meant different objects, which are now one. A later rename or a drop settles it.
+    package var divergentRenames: [SchemaHistoryEntry] {
+        var creators: [SchemaRecordKey: Set<ActorID>] = [:]
+        var firstNames: [SchemaRecordKey: UInt64] = [:]
+        var open: [(key: SchemaRecordKey, entry: SchemaHistoryEntry)] = []
+        // Seeding, which cannot be reverted, declares the same objects on several nodes.
+        for entry in entries where entry.isRevertible {
+            for write in entry.writes {
+                if case .rule = write.key.object { continue }
+                let key = SchemaRecordKey(write.key.table, write.key.object, .name)
+                switch write.key.attribute {
+                case .creation: creators[key, default: []].insert(entry.actor)
+                case .name where write.previous == nil:
+                    guard creators[key]?.contains(entry.actor) == true, let other = firstNames.updateValue(write.digest, forKey: key),
+                        other != write.digest
+                    else { continue }
+                    open = open.filter { $0.key != key } + [(key, entry)]
+                case .name, .removed: open.removeAll { $0.key == key }
+                case .hidden: open.removeAll { $0.key.table === key.table }
+                default: break
+                }
+            }
+        }
+        return open.map(\.entry)
     }
 
     /// Deletes the oldest entries beyond the limits.

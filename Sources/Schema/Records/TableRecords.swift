@@ -56,6 +56,12 @@ struct TableRecords: Sendable {
 
     func contains(_ object: Object) -> Bool { attributes[object] != nil }
 
+    /// Also true for the id of a column that `FinalIDs` have replaced.
+    func hasUsed(_ object: Object) -> Bool {
+        guard !contains(object), case .column(let id) = object else { return contains(object) }
+        return objects.contains { if case .column(let other) = $0 { FinalIDs.provisional(of: other) === id } else { false } }
+    }
+
     mutating func set(_ object: Object, _ attribute: Attribute, to value: SchemaRecordValue?) {
         if !contains(object) { objects.append(object) }
         attributes[object, default: Attributes()][attribute] = value

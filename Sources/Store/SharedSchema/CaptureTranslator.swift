@@ -15,10 +15,11 @@ struct CaptureTranslator {
     private(set) var withDroppedValues = BytewiseSet()
 
     private let buffer: CaptureBuffer
+    private let finalIDs: FinalIDs
 
     /// - Parameter transaction: must have pinned all events of the buffer.
     init(_ replica: ReplicaState, _ transaction: SchemaTransaction) throws(StoreError) {
-        buffer = replica.context.buffer
+        (buffer, finalIDs) = (replica.context.buffer, transaction.finalIDs)
         records = CaptureBuffer(valueLimit: replica.options.limits.valueBytes)
         data = records
         let changed = BytewiseSet(transaction.tables)
@@ -34,8 +35,13 @@ struct CaptureTranslator {
             guard let index = replica.catalog.index(ofID: layout.id) else { continue }
             let table = replica.catalog.tables[index]
             if layout.name == ClusterRecord.table {
+                if position <= transaction.withdrawn.end, let key = try? PackedKey.decode(Array(buffer.bytes[event.key])),
+                    transaction.withdrawn.keys.contains(key)
+                {
+                    continue
+                }
                 records.copy(event, from: buffer, table: index, payload: buffer.bytes[event.payload])
-            } else if event.kind == .delete || !changed.contains(layout.wireID) && layout.wireColumns == table.wireColumns {
+            } else if event.kind == .delete || !changed.contains(table.wireID) && layout.wireColumns == table.wireColumns {
                 data.copy(event, from: buffer, table: index, payload: buffer.bytes[event.payload])
             } else if event.kind != .stamp {
                 let payload = try payload(of: event, layout, table)
@@ -46,7 +52,9 @@ struct CaptureTranslator {
 
     private mutating func payload(of event: CaptureBuffer.Event, _ layout: TableDescription, _ table: Table) throws(StoreError) -> [UInt8] {
         let values = try finalValues(of: event, table)
-        if event.kind != .update, layout.columns.contains(where: { table.wireColumnNumbers[$0.wireID] == nil }) {
+        let finalIDs = finalIDs
+        func finalNumber(of column: Column) -> Int? { table.wireColumnNumbers[finalIDs.column(column.wireID, of: layout.wireID)] }
+        if event.kind != .update, layout.columns.contains(where: { finalNumber(of: $0) == nil }) {
             withDroppedValues.insert(table.wireID)
         }
         var written: [Int] = []
@@ -55,7 +63,7 @@ struct CaptureTranslator {
             let head = Int(buffer.readVarint(&position))
             _ = buffer.skipValue(&position)
             guard event.kind == .update || head & 1 == 1 else { continue }
-            if let number = table.wireColumnNumbers[layout.columns[event.kind == .update ? head : head >> 1].wireID] {
+            if let number = finalNumber(of: layout.columns[event.kind == .update ? head : head >> 1]) {
                 written.append(number)
             } else {
                 withDroppedValues.insert(table.wireID)

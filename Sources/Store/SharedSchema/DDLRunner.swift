@@ -149,6 +149,7 @@ struct DDLRunner {
         state.declarations = after
         state.transaction?.tables += edit.tables
         for id in edit.tables { state.transaction?.changeIDs[id] = edit.changeID }
+        if let id = edit.changeID { state.transaction?.history.append(id) }
         if edit.addsDefinitions { state.transaction?.addsDefinitions = true }
         state.isActive = true
         state.reconsider()

@@ -89,6 +89,12 @@ struct SchemaTransaction {
     let originalTables: [TableDescription]
     /// The number of its `DiscardRecord`s.
     var recordedDiscards = 0
+    /// The ids of all its changes, including those that were rolled back.
+    var history: [String] = []
+    /// Translates the ids in `layouts`.
+    var finalIDs = FinalIDs()
+    /// The keys of records, and the position before which their captured events are not replicated.
+    var withdrawn: (keys: Set<[Value]>, end: Int) = ([], 0)
 }
 
 extension ReplicaState {

@@ -94,7 +94,8 @@ final class TablePlanner {
         try checkKey(current, shape, target, targetShape)
         let stored = try Bookkeeping.readMeta(connection, Table.storedColumnsKey(table.id)) ?? 0
         let transition = TableTransition(
-            current: current, target: target, targetShape: targetShape, size: plan.size, storedColumns: Int(clamping: stored))
+            current: current, target: target, currentShape: shape, targetShape: targetShape, size: plan.size,
+            storedColumns: Int(clamping: stored))
         (plan.next, plan.target) = (try transition.immediate(defaults), target)
         return plan
     }

@@ -23,7 +23,7 @@ extension DeclaredTable {
     }
 }
 
-/// Finds the part of a table's change that takes effect at once, because it rewrites no row. A rebuild does the rest.
+/// Finds the part of a table's change that takes effect at once, because `InPlaceRules` allow it. A rebuild does the rest.
 struct TableTransition {
     enum Size {
         case empty
@@ -34,7 +34,8 @@ struct TableTransition {
 
     let current: DeclaredTable
     let target: DeclaredTable
-    /// How SQLite reads the text of `target`.
+    /// How SQLite reads the texts of `current` and `target`.
+    let currentShape: TableShape
     let targetShape: TableShape
     let size: Size
     /// Every stored record has this many leading columns. A record that lacks a column reads it from the DEFAULT clause.
@@ -45,12 +46,13 @@ struct TableTransition {
         if size == .empty { return target }
         var next = target
         var taken = BytewiseSet(target.columns.map { folded($0.name) })
-        next.columns = current.columns.enumerated().map { place, column in
+        let rules = InPlaceRules(for: targetShape, capturableNames: capturableNames, defaults)
+        next.columns = try current.columns.enumerated().map { place, column throws(StoreError) in
             guard let wanted = target.column(id: column.id) else { return dropped(column, &taken) }
-            return immediate(column, wanted, isInEveryRecord: place < storedColumns)
+            return try immediate(column, wanted, at: place, rules)
         }
         for column in target.columns where current.column(id: column.id) == nil {
-            if let appended = try appended(column, defaults) { next.columns.append(appended) }
+            if let appended = try appended(column, rules, defaults) { next.columns.append(appended) }
         }
         let present = BytewiseSet(next.columns.map(\.id))
         let unbuilt = BytewiseSet(target.physicalIndexes.filter { !$0.columns.allSatisfy(present.contains) || !isAvailable($0) }.map(\.id))
@@ -79,30 +81,42 @@ struct TableTransition {
         return candidate
     }
 
-    private func immediate(_ column: DeclaredColumn, _ wanted: DeclaredColumn, isInEveryRecord: Bool) -> DeclaredColumn {
-        let storesAlike =
-            current.affinity(of: column) == target.affinity(of: wanted) && (!target.isStrict || folded(column.type) === folded(wanted.type))
-            && folded(column.collation ?? "binary") === folded(wanted.collation ?? "binary") && column.generated == wanted.generated
+    private func immediate(_ column: DeclaredColumn, _ wanted: DeclaredColumn, at place: Int, _ rules: InPlaceRules) throws(StoreError)
+        -> DeclaredColumn
+    {
+        // Every row has a value in each key column.
         let isKey = target.primaryKey.containsBytewise(column.id)
-        let showsAlike = current.shownFill(of: column).isIdentical(to: target.shownFill(of: wanted))
-        // Rows from other nodes may have NULLs, which a rebuild replaces and holds.
-        var next = storesAlike && (isKey || showsAlike && (column.isNotNull || !wanted.isNotNull)) ? wanted : column
-        (next.name, next.annotations) = (wanted.name, wanted.annotations)
-        next.defaultSQL = isInEveryRecord || isKey ? wanted.defaultSQL : column.defaultSQL
+        func stored(_ column: DeclaredColumn, in table: DeclaredTable) -> InPlaceRules.Column<DeclaredColumn.Generated?> {
+            InPlaceRules.Column(
+                affinity: table.affinity(of: column), strictType: table.isStrict ? column.type : nil, collation: column.collation,
+                generation: column.generated, isNotNull: isKey || column.isNotNull, unwritten: isKey ? .null : table.shownFill(of: column))
+        }
+        var next = stored(column, in: current).mayBecome(stored(wanted, in: target)) ? wanted : column
+        (next.name, next.annotations, next.defaultSQL) = (wanted.name, wanted.annotations, column.defaultSQL)
+        if column.defaultSQL !== wanted.defaultSQL, let old = currentShape.column(named: column.name),
+            let new = targetShape.column(named: wanted.name),
+            try rules.mayChangeDefault(of: old, to: new.defaultText, isInEveryRecord: isKey || place < storedColumns)
+        {
+            next.defaultSQL = wanted.defaultSQL
+        }
         return next
     }
 
+    /// A declared expression names columns by id and has no strings in double quotes, which leaves only these two words.
+    private var capturableNames: BytewiseSet {
+        let indexed = current.indexes.flatMap { $0.terms.map(\.expression) } + current.indexes.compactMap(\.predicate)
+        let texts = (indexed + current.columns.compactMap(\.generated?.expression)).map { folded(current.sql(of: $0)) }
+        return BytewiseSet(["true", "false"].filter { word in texts.contains { $0.containsBytes(of: word) } })
+    }
+
     /// The form in which a new column can be added behind the stored ones; nil if it needs a rebuild.
-    private func appended(_ column: DeclaredColumn, _ defaults: DefaultValues) throws(StoreError) -> DeclaredColumn? {
+    private func appended(_ column: DeclaredColumn, _ rules: InPlaceRules, _ defaults: DefaultValues) throws(StoreError) -> DeclaredColumn?
+    {
         // Without an ordinary column, the records have a placeholder's NULL where the new column would be.
         guard current.columns.contains(where: { $0.generated == nil }) else { return nil }
-        guard column.generated == nil, var shape = targetShape.column(named: column.name) else { return nil }
+        guard var shape = targetShape.column(named: column.name) else { return nil }
         let fill = try defaults.stored(target.shownFill(of: column), in: target.affinity(of: column))
-        func showsFill() throws(StoreError) -> Bool {
-            guard try defaults.suitsShortRecords(shape, in: targetShape) else { return false }
-            return try defaults.value(of: shape, in: targetShape).value.isIdentical(to: fill)
-        }
-        if try showsFill() { return column }
+        if try rules.mayAppend(shape, showing: fill) { return column }
         // The fill can stand in for a constant default until the rebuild, so that the column is usable at once.
         guard try !defaults.value(of: shape, in: targetShape).varies else { return nil }
         var interim = column
@@ -113,7 +127,7 @@ struct TableTransition {
             interim.defaultSQL = fill == .null ? nil : fill.literal
         }
         shape.defaultText = interim.defaultSQL
-        return try showsFill() ? interim : nil
+        return try rules.mayAppend(shape, showing: fill) ? interim : nil
     }
 
     /// An expression may fail for a row, and only a rebuild can hold that row's values.

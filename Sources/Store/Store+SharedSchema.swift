@@ -42,9 +42,12 @@ extension Store {
     package func schemaHash() throws(StoreError) -> UInt64 { try describer().inForce().hash }
 
     /// The resolved declarations, including hidden tables. They are empty while the schema is not shared.
-    package func declaredSchema() throws(StoreError) -> DeclaredSchema {
+    ///
+    /// - Parameter names: tables, in lower case, to which foreign keys are listed even while they are not declared.
+    package func declaredSchema(withForeignKeysTo names: Set<String> = []) throws(StoreError) -> DeclaredSchema {
         try checkUsable()
-        return try replica.declarations().schema
+        let declarations = try replica.declarations()
+        return names.isEmpty ? declarations.schema : declarations.schema(withForeignKeysTo: names)
     }
 
     package func sharedSchemaStatus() throws(StoreError) -> SharedSchemaStatus { try describer().status() }

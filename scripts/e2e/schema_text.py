@@ -90,6 +90,21 @@ def test_seed_with_built_in_table(workspace: Workspace) -> None:
     shared_schema.wait_for_content(agents, "the seeded tables")
 
 
+def test_foreign_keys(workspace: Workspace) -> None:
+    """Foreign keys to built-in tables are printed, and `apply` keeps and creates them. SQLite's PRAGMA for them is explained."""
+    source, other = (shared_schema.start(workspace, name, [], db='constraints = "local"') for name in ("source", "other"))
+    source.client().execute("DELETE FROM consul_queries")
+    source.client().execute("ALTER TABLE consul_queries ADD owner TEXT")
+    source.client().execute("CREATE TABLE uses (query TEXT REFERENCES consul_queries ON DELETE CASCADE, entry TEXT REFERENCES consul_kv)")
+    text, file = source.cli("schema", "show").stdout, source.directory / "shown.sql"
+    check("REFERENCES consul_queries (name) ON DELETE CASCADE" in text and "REFERENCES consul_kv" in text, text)
+    file.write_text(text)
+    check("already matches" in source.cli("schema", "apply", file, "--dry-run").stderr, "the source has a plan")
+    other.cli("schema", "apply", file)
+    check_equal(other.cli("schema", "show").stdout, text, "the other cluster's schema")
+    check("leave it out" in source.client().transact(["PRAGMA foreign_keys=OFF", "DROP TABLE uses"]).text, "the refusal has no advice")
+
+
 def test_seed_that_has_to_wait(workspace: Workspace) -> None:
     """A host whose files need the shared schema is not ready while a peer uses schema files, and says why."""
     peer = Agent(workspace, "files", [], schema="").start()

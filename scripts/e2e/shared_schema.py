@@ -344,6 +344,17 @@ def test_merged_tables(workspace: Workspace) -> None:
     wait_until(lambda: not any("are merged" in problems(agent) for agent in agents), 60, "the problem is gone", 0.1)
 
 
+def test_size_warning(workspace: Workspace) -> None:
+    """The declarations are a health problem from 80 % of their limit, which is 32 MiB."""
+    agent = start(workspace, "a", [])
+    # Each table takes 2.9 % of the limit.
+    columns = ", ".join(f"c{number} ANNOTATE 'padding' '{'x' * 60_000}'" for number in range(16))
+    for number in range(28):
+        check("size limit" not in problems(agent), f"a problem with {number} tables")
+        agent.client().execute(f"CREATE TABLE t{number} ({columns})")
+    wait_until(lambda: "80 % of its size limit" in problems(agent), 60, "the problem", 0.1)
+
+
 def test_migration_at_start(workspace: Workspace) -> None:
     """A restarted host accepts only additions until it has caught up, so a migration that it retries copies every row."""
     agents = first, second = cluster(workspace, 2, schema=NOTES)

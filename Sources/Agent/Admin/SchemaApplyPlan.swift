@@ -15,9 +15,9 @@ struct SchemaApplyPlan {
 
     init(from state: SchemaState, to files: [SchemaFile]) throws(StoreError) {
         let current = state.schema
-        var wanted = try DeclaredSchema(files: files)
+        var wanted = try DeclaredSchema(files: files, external: state.builtInTables)
         // Agents create the built-in tables, even if the files define them too.
-        wanted.tables.removeAll { state.builtInTables.contains(folded($0.name)) }
+        wanted.omitTables(named: state.builtInTables)
         if !state.allowsLocalConstraints { ignoredForeignKeys = wanted.removeForeignKeys(absentFrom: current) }
         diff = SchemaDiff(from: current, to: wanted, drops: true)
         let byName = Dictionary(wanted.visibleTables.map { (folded($0.name), $0) }) { first, _ in first }

@@ -8,6 +8,7 @@ extension NodeRuntime: SchemaAccess {
 
     package func schemaState() async throws(StoreError) -> SchemaState {
         let options = driver.configuration.store
+        let builtIn = Set(options.builtInTables.flatMap(\.tableNames).map(folded))
         var state = try await writer.request(lane: .control, timeout: nil) { [writer] (store: Store) throws(StoreError) -> SchemaState in
             writer.schemaWatch.refresh(store)
             var state = SchemaState()
@@ -15,13 +16,12 @@ extension NodeRuntime: SchemaAccess {
             if !store.isSchemaShared, !options.sharedSchema.isEnabled { state.refusal = nil }
             guard store.isSchemaShared else { return state }
             state.violationQueries = ViolationQuery.all(in: state.schema)
-            (state.schema, state.history) = (try store.declaredSchema(), try store.schemaHistory().entries)
+            (state.schema, state.history) = (try store.declaredSchema(withForeignKeysTo: builtIn), try store.schemaHistory().entries)
             return state
         }
         (state.isEnabled, state.allowsLocalConstraints) = (options.sharedSchema.isEnabled, options.sharedSchema.allowsLocalConstraints)
-        let builtIn = Set(options.builtInTables.flatMap(\.tableNames).map(folded))
         state.builtInTables = builtIn
-        state.schema.tables.removeAll { builtIn.contains(folded($0.name)) }
+        state.schema.omitTables(named: builtIn)
         return state
     }
 

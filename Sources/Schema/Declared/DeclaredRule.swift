@@ -112,6 +112,9 @@ extension DeclaredForeignKey {
     /// What `parentTable` holds while no table has the name. `parentColumns` then holds names, or nothing for the primary key.
     static func unbound(_ name: String) -> String { "\u{1F}" + folded(name) }
 
+    /// The name of the table that the key refers to; nil if the key is bound.
+    var unboundName: String? { parentTable.utf8.first == 0x1F ? String(decoding: parentTable.utf8.dropFirst(), as: UTF8.self) : nil }
+
     /// Binds a key whose `parentColumns` are names to a table.
     func bound(to parent: DeclaredTable) throws(DDLError) -> DeclaredForeignKey {
         var key = self

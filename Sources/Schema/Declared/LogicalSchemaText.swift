@@ -52,9 +52,11 @@ extension DeclaredTable {
         case .unique(let columns): return "UNIQUE (\(nameList(columns)))"
         case .primaryKey(let columns): return "PRIMARY KEY (\(nameList(columns)))"
         case .foreignKey(let key):
-            guard let other = key.parentTable === id ? self : parent(key.parentTable) else { return nil }
-            var text = "FOREIGN KEY (\(nameList(key.columns))) REFERENCES \(quotedIfNeeded(other.name))"
-            text += " (\(other.nameList(key.parentColumns)))"
+            let other = key.parentTable === id ? self : parent(key.parentTable)
+            guard let name = other?.name ?? key.unboundName else { return nil }
+            var text = "FOREIGN KEY (\(nameList(key.columns))) REFERENCES \(quotedIfNeeded(name))"
+            let columns = other?.nameList(key.parentColumns) ?? key.parentColumns.map { quotedIfNeeded($0) }.joined(separator: ", ")
+            if !columns.isEmpty { text += " (\(columns))" }
             if key.onDelete != .noAction { text += " ON DELETE \(key.onDelete.rawValue)" }
             if key.onUpdate != .noAction { text += " ON UPDATE \(key.onUpdate.rawValue)" }
             return key.deferral == .notDeferrable ? text : text + " " + key.deferral.rawValue

@@ -4,7 +4,9 @@ import PatinaSQLite
 extension DeclaredSchema {
     /// Describes existing tables by their CREATE TABLE and CREATE INDEX statements, in any order. The id of a table or column is its name
     /// in lower case. Other statements, those that cannot be parsed, and foreign keys to other tables than these are left out.
-    package init(describing statements: [String]) {
+    ///
+    /// - Parameter external: the lower-case names of further tables. Foreign keys to them are kept, and refer to them by name.
+    package init(describing statements: [String], external: Set<String> = []) {
         let commands = statements.compactMap { sql -> DDLStatement.Command? in
             guard var parser = try? DDLParser(DDLTokens(Array(sql.utf8), from: 0)) else { return nil }
             return try? parser.command()
@@ -24,7 +26,9 @@ extension DeclaredSchema {
             var table = builder.table
             table.rules = table.rules.sorted { $0.id.precedes($1.id) }.compactMap { rule in
                 guard let key = rule.foreignKey else { return rule }
-                let parent = places[String(decoding: key.parentTable.utf8.dropFirst(), as: UTF8.self)]
+                let name = key.unboundName ?? ""
+                let parent = places[name]
+                if parent == nil, external.contains(name) { return rule }
                 guard let parent, let bound = try? key.bound(to: builders[parent].table) else { return nil }
                 var rule = rule
                 rule.foreignKey = bound
@@ -36,7 +40,7 @@ extension DeclaredSchema {
     }
 
     /// Describes the tables that schema files declare. It accepts what the shared schema accepts, which is more than `SchemaScript` does.
-    package init(files: [SchemaFile]) throws(StoreError) {
+    package init(files: [SchemaFile], external: Set<String> = []) throws(StoreError) {
         let context = DDLContext(milliseconds: 0, actor: ActorID(high: 0, low: 0), allowsLocalConstraints: true)
         var tables: [(source: SchemaSource, statement: SchemaStatement)] = []
         var indexes = tables
@@ -63,6 +67,6 @@ extension DeclaredSchema {
                 throw .schema(file: source.path, line: source.line(at: statement.range.lowerBound), message: error.message)
             }
         }
-        self.init(describing: texts)
+        self.init(describing: texts, external: external)
     }
 }

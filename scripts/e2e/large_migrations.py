@@ -59,3 +59,15 @@ def test_replaced_table_ends_updates(workspace: Workspace) -> None:
         for stream in streams:
             if not any(b'"error"' in line for line in iter(stream.readline, b"")):
                 raise Failure(f"a stream ended without an error after {replacement}")
+
+
+def test_replaced_table_keeps_counting(workspace: Workspace) -> None:
+    """A table that is created and renamed in one transaction keeps its identity, and the sequence that it owns."""
+    _, port = postgres_ddl.start(workspace, "a", [])
+    execute(port, "CREATE SEQUENCE tickets")
+    for table in ("first", "second"):
+        execute(port, f"""
+            CREATE TABLE tmp (id serial CONSTRAINT {table}_key PRIMARY KEY, ticket bigint); INSERT INTO tmp (ticket) VALUES (0), (0);
+            ALTER SEQUENCE tickets OWNED BY tmp.ticket; ALTER TABLE tmp RENAME TO {table}""")
+        check_equal(execute(port, f"INSERT INTO {table} (ticket) VALUES (0) RETURNING id::text"), [["3"]], "the next key")
+        check_equal(execute(port, f"SELECT pg_get_serial_sequence('{table}', 'ticket')"), [["public.tickets"]], "the owned sequence")

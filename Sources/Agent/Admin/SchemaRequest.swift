@@ -87,7 +87,7 @@ package enum SchemaRequest: Sendable {
             let tables = state.schema.visibleTables.sorted { folded($0.name) < folded($1.name) }.map { table -> JSONValue in
                 .members(
                     ("name", .string(table.name)), ("statements", .strings(table.createStatements(in: state.schema))),
-                    ("annotated_statements", .strings(table.createStatements(in: state.schema, annotated: true))))
+                    ("annotated_statements", .strings(table.readableStatements(in: state.schema))))
             }
             return .members(("shared", .boolean(state.status.isShared)), ("tables", .array(tables)))
         case .status(let findsViolations):

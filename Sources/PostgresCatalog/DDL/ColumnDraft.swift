@@ -41,14 +41,13 @@ struct DefaultDraft {
             "timezone('utc'::text, now())", "timezone('UTC'::text, now())", "timezone('utc'::text, CURRENT_TIMESTAMP)",
         ]
         let hasMilliseconds = type.typmod < 0 || type.typmod >= 3
-        let now = hasMilliseconds ? "rtrim(rtrim(strftime('%Y-%m-%d %H:%M:%f', 'now'), '0'), '.')" : "datetime('now')"
+        let now = hasMilliseconds ? PostgresShorthand.now : "datetime('now')"
         switch type.kind {
         case .timestamptz where clocks.contains(text): return "(\(now) || '+00:00')"
         case .timestamp where clocks.contains(text): return "(\(now))"
         case .date where clocks.contains(text) || text == "CURRENT_DATE": return "CURRENT_DATE"
         case .uuid where text == "gen_random_uuid()", .text where text == "gen_random_uuid()" || text == "(gen_random_uuid())::text":
-            return "(lower(hex(randomblob(4)) || '-' || hex(randomblob(2)) || '-4' || substr(hex(randomblob(2)), 2) || '-' || "
-                + "substr('89ab', 1 + (random() & 3), 1) || substr(hex(randomblob(2)), 2) || '-' || hex(randomblob(6))))"
+            return PostgresShorthand.randomUUID
         case .float where text == "random()": return "((random() & 9007199254740991) / 9007199254740992.0)"
         default: return nil
         }

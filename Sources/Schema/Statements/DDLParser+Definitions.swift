@@ -36,6 +36,9 @@ extension DDLParser {
             written.column.defaultSQL = try defaultClause()
         } else if tokens.take("COLLATE") {
             written.column.collation = try collation()
+        } else if let mode = identity() {
+            written.column.isNotNull = true
+            written.column.annotations[key: PostgresShorthand.identityKey] = mode
         } else if tokens.take("GENERATED", "ALWAYS", "AS") || tokens.take("AS") {
             written.generated = try tokens.parenthesized()
             written.isStored = !tokens.take("VIRTUAL") && tokens.take("STORED")
@@ -45,6 +48,11 @@ extension DDLParser {
             return false
         }
         return true
+    }
+
+    private mutating func identity() -> String? {
+        guard isShorthand else { return nil }
+        return PostgresShorthand.identities.first { tokens.take($0.clause.split(separator: " ").map(String.init)) }?.mode
     }
 
     private mutating func columnConstraint(on column: String) throws(DDLError) -> WrittenConstraint {
@@ -86,7 +94,7 @@ extension DDLParser {
     mutating func typeName() throws(DDLError) -> String {
         var parts: [DDLTokens.Token] = []
         while let token = tokens.peek(), token.isName, !Self.clauseKeywords.contains(token.keyword) {
-            if tokens.isAt("GENERATED", "ALWAYS") || Self.isAtAnnotation(tokens) { break }
+            if tokens.isAt("GENERATED", "ALWAYS") || isShorthand && tokens.isAt("GENERATED", "BY") || Self.isAtAnnotation(tokens) { break }
             parts.append(try tokens.next("a type"))
         }
         if !parts.isEmpty, tokens.isAt("(") {
@@ -121,6 +129,7 @@ extension DDLParser {
         var parts = tokens.isAt("-") || tokens.isAt("+") ? [try tokens.next("a sign")] : []
         guard tokens.peek()?.isSymbol == false else { throw tokens.unexpected("a literal or an expression in parentheses") }
         parts.append(try tokens.next("a literal"))
+        if isShorthand, parts.count == 1, tokens.take("(", ")") { return parts[0].text + "()" }
         return Self.defaultSQL(WrittenExpression(tokens: parts))
     }
 

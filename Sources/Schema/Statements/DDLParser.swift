@@ -1,6 +1,8 @@
 /// Parses one DDL statement. It only delimits expressions, which SQLite checks later.
 struct DDLParser {
     var tokens: DDLTokens
+    /// The statement is a CREATE TABLE in `PostgresShorthand`.
+    private(set) var isShorthand = false
 
     init(_ tokens: DDLTokens) { self.tokens = tokens }
 
@@ -56,6 +58,7 @@ struct DDLParser {
                 .unsupported, "CREATE TABLE AS SELECT is not supported: declare the columns, and then use INSERT INTO ... SELECT",
                 table: table.name)
         }
+        isShorthand = tokens.contains(PostgresShorthand.marker)
         try tokens.expect("(")
         repeat {
             // SQLite needs no comma between table constraints.
@@ -74,6 +77,11 @@ struct DDLParser {
                 throw tokens.unexpected("STRICT, WITHOUT ROWID or the end of the statement")
             }
             if tokens.peek(1) != nil { tokens.take(",") }
+        }
+        guard isShorthand else { return table }
+        table.annotations[key: PostgresShorthand.marker.key] = nil
+        for (place, written) in table.columns.enumerated() {
+            table.columns[place].column = PostgresShorthand.expanded(written.column, table: table.name)
         }
         return table
     }

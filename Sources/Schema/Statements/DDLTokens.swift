@@ -74,6 +74,13 @@ struct DDLTokens {
 
     func peek(_ ahead: Int = 0) -> Token? { position + ahead < tokens.count ? tokens[position + ahead] : nil }
 
+    /// Whether the statement has this ANNOTATE clause anywhere.
+    func contains(_ annotation: Annotation) -> Bool {
+        tokens.indices.dropLast(2).contains {
+            tokens[$0].keyword == "ANNOTATE" && tokens[$0 + 1].name == annotation.key && tokens[$0 + 2].name == annotation.value
+        }
+    }
+
     func isAt(_ keywords: String...) -> Bool { isAt(keywords) }
 
     private func isAt(_ keywords: [String]) -> Bool { keywords.indices.allSatisfy { peek($0)?.keyword == keywords[$0] } }

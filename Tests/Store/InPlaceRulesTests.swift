@@ -37,7 +37,8 @@ import Testing
         _ = try shared.transact(schema().map { Statement($0) })
         for store in [files, shared] { try store.fill("t", 3, with: "i, i % 2") }
         let (before, after) = (try alter(change.old, "ADD \(change.old)"), try alter(change.new, change.action))
-        #expect(zip(before, after).map(==) == [change.isInPlace, change.isInPlace], "\(change.action)")
+        let wasInPlace = zip(before, after).map { $0.0 == $0.1 }
+        #expect(wasInPlace == [change.isInPlace, change.isInPlace], "\(change.action)")
         for store in [files, shared] {
             try store.finishUpkeep()
             #expect(try store.connection.integer("SELECT integrity_check = 'ok' FROM pragma_integrity_check") == 1)

@@ -327,6 +327,29 @@ def problems(agent: Agent) -> str:
     return str(agent.client().request("GET", "/v1/status").json.get("problems"))
 
 
+def test_temporary_names(workspace: Workspace) -> None:
+    """While they are apart, two hosts replace different tables through `tmp`, and add different columns as `scratch`. All survive."""
+    agents = first, second = cluster(workspace, 2, schema=NOTES, gossip="strict_readiness = false")
+    tables = [f"CREATE TABLE {name} (id INTEGER PRIMARY KEY, v)" for name in "ab"]
+    rows = [f"INSERT INTO {name} VALUES (1, '{name}')" for name in ("a", "b", "notes")]
+    wait_until(lambda: first.client().transact(tables + rows).status == 200, 60, "the tables are created", 0.1)
+    wait_for_content(agents, "the first rows")
+    for agent, other in (agents, reversed(agents)):
+        other.terminate()
+        if agent is second:
+            agent.start()
+        wait_until(lambda agent=agent: agent.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready", 0.1)
+        name = agent.name
+        agent.client().execute(
+            "CREATE TABLE tmp (id INTEGER PRIMARY KEY, v)", f"INSERT INTO tmp SELECT * FROM {name}", f"DROP TABLE {name}",
+            f"ALTER TABLE tmp RENAME TO {name}", "ALTER TABLE notes ADD scratch", f"UPDATE notes SET scratch = '{name}'",
+            f"ALTER TABLE notes RENAME scratch TO {name}")
+    first.start()
+    expected = {name: (["id", "v"], [f"(1, '{name}')"]) for name in "ab"}
+    wait_for_content(agents, "both migrations", expected | {"notes": (["a", "b", "id", "text"], ["('a', 'b', 1, 'notes')"])})
+    check_equal(schema_status(first)["lost"], [], "lost changes")
+
+
 def test_merged_tables(workspace: Workspace) -> None:
     """Two hosts create one table while they are apart, and later rename it differently. That is a problem until it is dropped."""
     agents = first, second = cluster(workspace, 2, schema=NOTES)
@@ -344,6 +367,7 @@ def test_merged_tables(workspace: Workspace) -> None:
     wait_until(lambda: not any("are merged" in problems(agent) for agent in agents), 60, "the problem is gone", 0.1)
 
 
+@nightly
 def test_size_warning(workspace: Workspace) -> None:
     """The declarations are a health problem from 80 % of their limit, which is 32 MiB."""
     agent = start(workspace, "a", [])

@@ -3,8 +3,8 @@ import PatinaSQLite
 
 /// The changes that may replace a table's text in `sqlite_schema` without rewriting its records or indexes, in both schema modes.
 ///
-/// SQLite does not check such a replacement, and a wrong one corrupts the table. Names, CHECK constraints and foreign keys do not affect what
-/// is stored. Apart from those, only these changes are allowed, and every other one rebuilds the table:
+/// SQLite does not check such a replacement, and a wrong one corrupts the table. Names, CHECK constraints and foreign keys do not affect
+/// what is stored. Apart from those, only these changes are allowed, and every other one rebuilds the table:
 ///
 /// 1. A column's type is written differently, or NOT NULL is removed or gets another conflict clause (`Column.mayBecome`).
 /// 2. A default changes, and no stored record would read another value (`mayChangeDefault`).

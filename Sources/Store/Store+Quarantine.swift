@@ -23,22 +23,31 @@ extension Store {
         if released.contains(where: { $0.kind == .derived }) { try? derived.retryDerivedData(self) }
         return true
     }
+}
 
-    /// Whether work no longer needs to be done, because its version is complete or its definition has changed.
-    package func isObsolete(_ work: GuardedWork) -> Bool {
-        if let version = work.version { return ledger.isComplete(version.actor, version.version) }
-        guard replica.crashGuard.policy.quarantined.contains(work) else { return false }
-        switch work.kind {
-        case .schema: return isSchemaShared || (replica.crashGuard.schemaFiles ?? work) != work
-        case .table: return (try? declaredSchema())?.tables.contains { GuardedWork(following: $0) == work } == false
-        case .derived: return (try? derived.isDefined(work)) == false
+extension GuardedWork {
+    /// Whether the work no longer needs to be done, because its version is complete or its definition has changed.
+    package func isObsolete(in store: Store) -> Bool {
+        if let name = version { return store.ledger.isComplete(name.actor, name.version) }
+        guard store.replica.crashGuard.policy.quarantined.contains(self) else { return false }
+        switch kind {
+        case .schema: return store.isSchemaShared || (store.replica.crashGuard.schemaFiles ?? self) != self
+        case .table: return (try? store.declaredSchema())?.tables.contains { GuardedWork(following: $0) == self } == false
+        case .derived: return (try? store.derived.isDefined(self)) == false
         case .version, .row, .merges, .snapshot, .template: return false
         }
     }
+}
+
+/// Merges a batch so that a crash has one possible cause.
+struct IsolatedMerger {
+    let store: Store
+
+    private var replica: ReplicaState { store.replica }
 
     /// Performs `StoreTask.apply` with a transaction for each version. Reduced and empty versions are correct only together with the
     /// versions that overwrote them, so they come last.
-    func applyIsolated(_ group: VersionGroup) -> StoreReply {
+    func apply(_ group: VersionGroup) -> StoreReply {
         replica.crashGuard.isSplitting = true
         defer { replica.crashGuard.isSplitting = false }
         var (control, whole, reduced): ([[Chunk]], [[Chunk]], [[Chunk]]) = ([], [], [])
@@ -59,14 +68,14 @@ extension Store {
         var hasRefused = false
         for (place, pieces) in (first + reduced).enumerated() {
             if place >= first.count, hasRefused || !replica.crashGuard.policy.splitsGroups { break }
-            if place >= first.count, backlog.deferred.versions > 0 || !ledger.hasApplied(others) { break }
-            let result = execute(StoreTask(VersionGroup(chunks: pieces, empties: []).operation))
+            if place >= first.count, store.backlog.deferred.versions > 0 || !store.ledger.hasApplied(others) { break }
+            let result = store.execute(StoreTask(VersionGroup(chunks: pieces, empties: []).operation))
             guard case .applied(let changes, let refused) = result else { return result }
             replica.crashGuard.unreported += changes
             hasRefused = hasRefused || !refused.isEmpty
         }
         // This skips what is merged by now, and refuses again what was refused.
-        let result = execute(StoreTask(group.operation))
+        let result = store.execute(StoreTask(group.operation))
         guard case .applied(let changes, let refused) = result else { return result }
         defer { replica.crashGuard.unreported = [] }
         return .applied(changes: replica.crashGuard.unreported + changes, refused: refused)

@@ -255,7 +255,7 @@ public final class Store: TransactionOwner {
     package func execute(_ task: StoreTask) -> StoreReply {
         if !replica.crashGuard.isSplitting { courtesy.begin() }
         if replica.crashGuard.splitsBatches, case .apply(let chunks, let empties) = task {
-            return applyIsolated(VersionGroup(received: chunks, empties))
+            return IsolatedMerger(store: self).apply(VersionGroup(received: chunks, empties))
         }
         do throws(StoreError) {
             try checkUsable()

@@ -16,7 +16,7 @@ extension Store {
     @discardableResult
     func review(_ quarantine: Quarantine) -> Bool {
         // This may read the database, so it runs outside of the quarantine's lock.
-        let obsolete = quarantine.state.withLock { $0.list.entries }.map(\.work).filter(isObsolete)
+        let obsolete = quarantine.state.withLock { $0.list.entries }.map(\.work).filter { $0.isObsolete(in: self) }
         quarantine.prune { obsolete.contains($0) }
         return adopt(quarantine.mergePolicy)
     }

@@ -31,7 +31,7 @@ struct CrashGuard {
     /// The work for the schema files that were last given to the store.
     var schemaFiles: GuardedWork?
 
-    /// Whether the next batch has to go through `Store.applyIsolated`.
+    /// Whether the next batch has to go through `IsolatedMerger`.
     var splitsBatches: Bool { (policy.isIsolating || !unreported.isEmpty) && !isSplitting }
 
     func isQuarantined(_ work: GuardedWork) -> Bool {

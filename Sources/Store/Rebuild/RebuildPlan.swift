@@ -43,7 +43,9 @@ struct RebuildPlan {
             if new.generated == nil { converted.append(ConvertedColumn(old: old, new: new)) }
         }
         changed = BytewiseSet(to.columns.map(\.id).filter { !changed.isDisjoint(with: to.dependencies(of: [$0])) })
-        let present = from.physicalIndexes
+        // A column named `true` or `false` changes what that word means in every expression.
+        let redefinesWord = ["true", "false"].contains { from.column(named: $0) == nil && to.column(named: $0) != nil }
+        let present = redefinesWord ? [] : from.physicalIndexes
         for index in to.physicalIndexes {
             let target = Index(declaration: index, name: indexName(index))
             if let old = present.first(where: { $0.id === index.id }), old.terms == index.terms, old.predicate == index.predicate,

@@ -142,11 +142,16 @@ struct SharedSchemaDriver {
         // Release 0.5.0 kept the records of purged tables, and a concurrent change can add more.
         let purges = !tables.isEmpty || replica.shared.refusal == nil && !declarations.obsoleteRecords.isEmpty
         let settled = try UnseenWrites(replica: replica).groups().settled.prefix(Self.deletedVersions)
-        guard job != nil || !archives.isEmpty || purges || !pruning.isEmpty || !settled.isEmpty else { return [] }
+        let unconfirmed = try replica.discards().awaitingConfirmation(by: replica.actor)
+        guard !unconfirmed.isEmpty || job != nil || !archives.isEmpty || purges || !pruning.isEmpty || !settled.isEmpty else { return [] }
         defer { replica.shared.unseen = nil }
         let outcome = try changeSchema { runner throws(StoreError) in
-            if let job {
-                try restorer.step(job, rows: ColumnRestorer.stepRows)
+            if let discard = unconfirmed.first {
+                let later = try UnseenWrites(replica: replica).takeVersions(following: discard)
+                try runner.record([discard], seen: later, isDismissal: true)
+            } else if let job {
+                var unseen = ColumnRestorer.UnseenValues()
+                try restorer.step(job, unseen: &unseen)
             } else if !archives.isEmpty {
                 for entry in archives { try ColumnArchive(connection).discard(entry) }
                 replica.schemaWork.mayHaveCleanup = true

@@ -23,6 +23,20 @@ package struct StoreMigrations {
 
     package var isHoldingTables: Bool { replica.shared.isHolding }
 
+    /// Changes whenever `pendingVersions` may have. It is 0 while there are none.
+    package var pendingRevision: UInt64 {
+        guard replica.shared.isDue || !replica.shared.rebuilding.isEmpty else { return 0 }
+        return (replica.schemaRevision &+ replica.clusterRecordRevision) << 16 &+ UInt64(replica.shared.failures.sortedKeys.count) &+ 1
+    }
+
+    /// The versions that define a column which waits for an online rebuild.
+    package func pendingVersions() throws(StoreError) -> VersionSets {
+        guard pendingRevision != 0 else { return VersionSets() }
+        try store.checkUsable()
+        try store.refreshStaleMemory()
+        return try PendingColumns(replica: replica).versions()
+    }
+
     /// Refuses the clients' writes to these tables from now on, and to no others.
     package func hold(tables ids: [String]) {
         replica.shared.heldTables = BytewiseSet(ids.filter { replica.options.builtIn.entry(named: $0) == nil })

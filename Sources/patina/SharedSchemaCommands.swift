@@ -197,7 +197,7 @@ struct SchemaRevertCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("The change's ID, as `patina schema history` prints it.", valueName: "id"))
     var id: String
 
-    @Flag(help: "Restore a dropped column even if this host may lack some of its values.")
+    @Flag(help: "Restore a dropped column even if this host may lack values, or they exceed one transaction.")
     var force = false
 
     @Flag(help: "Print JSON.")

@@ -13,7 +13,7 @@ import Testing
     ]
 
     /// Stores that all have the table `users`, which is large if it has more than 20 rows.
-    private struct Cluster {
+    struct Cluster {
         let harness: StoreHarness
         let a: Store, b: Store, c: Store
 
@@ -325,7 +325,7 @@ extension Store {
     @discardableResult
     fileprivate func migrate(_ statements: [String]) throws -> TransactionOutcome { try transact(statements.map { Statement($0) }) }
 
-    fileprivate func unseenTexts() throws -> [String] {
+    func unseenTexts() throws -> [String] {
         try migrations.unseenWrites().map { write in
             let (name, row) = (
                 [write.summary.table, write.summary.column].compactMap(\.self).joined(separator: "."), try #require(write.row)

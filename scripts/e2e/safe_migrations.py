@@ -86,6 +86,37 @@ def test_positions_cover_ddl(workspace: Workspace) -> None:
             check(answer.status == 200 and "error" not in answer.text, f"{query}: {answer.text}")
 
 
+def test_positions_cover_rebuilds(workspace: Workspace) -> None:
+    """Such a query also finds a column that a large table gets only with its online rebuild."""
+    first, second = cluster(workspace, 2, 30_000)
+    second.terminate()
+    result = first.client(60).transact(["ALTER TABLE users ADD twice AS (2 * id) STORED"]).json
+    path = f"/v1/queries?after={result['actor_id']}:{result['version']}"
+    answer = second.start().client(60).request("POST", path, json.dumps("SELECT max(twice) FROM users"))
+    check(answer.status == 200 and "[60000]" in answer.text, f"the new column: {answer.text}")
+
+
+def test_conversion_without_a_host(workspace: Workspace) -> None:
+    """The converting host reports the write of a host that it could not reach, and none of that host's later writes."""
+    first, second = cluster(workspace, 2, 3)
+    first.terminate()
+    second.client().execute("INSERT INTO users VALUES (7, 'missed')")
+    second.terminate()
+    first.configure("gossip", "strict_readiness = false")
+    first.start()
+    conversion = ["ALTER TABLE users ALTER name TYPE INTEGER", "UPDATE users SET name = length(name)"]
+    wait_until(lambda: first.client().transact(conversion).status == 200, 60, "the conversion", 0.2)
+    second.start()
+    wait_until(lambda: problems(second), 60, "the writer has the conversion", 0.2)
+    second.client().execute("INSERT INTO users VALUES (8, 5)")
+    wait_for_users([first], 5)
+
+    def keys(agent: Agent) -> list[list[str]]:
+        return [json.loads(line)["key"] for line in agent.cli("schema", "unseen", "--json").stdout.splitlines()]
+
+    wait_until(lambda: keys(first) == keys(second) == [["7"]], 30, "both hosts report the missed write alone", 0.5)
+
+
 def test_unreachable_host(workspace: Workspace) -> None:
     """A migration names the host that it could not reach. That host's writes are reported, printed and dismissed."""
     agents = first, second = cluster(workspace, 2, 3)

@@ -125,7 +125,10 @@ final class MigrationController: Controller {
             let notice =
                 "the migration went ahead without \(Self.list(missing)), which cannot be reached. Writes there that it has missed will be "
                 + "reported by `patina schema unseen`"
-            context.emit(.migration(.decided(.success(missing.isEmpty ? [] : [notice]))))
+            let grant = MigrationClaim.Grant(
+                notices: missing.isEmpty ? [] : [notice], peers: context.schemaPeers().compactMap(\.actor),
+                holding: own?.members.filter { $0.reply != nil }.map(\.actor) ?? [])
+            context.emit(.migration(.decided(.success(grant))))
         }
     }
 

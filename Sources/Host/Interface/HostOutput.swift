@@ -22,7 +22,7 @@ package enum HostOutput {
 
     package enum Migration {
         /// The result for the store's `MigrationClaim.Broker`.
-        case decided(Result<[String], StoreError>)
+        case decided(Result<MigrationClaim.Grant, StoreError>)
         /// Send a reliable message to another member.
         case send([UInt8], to: Address)
     }

@@ -6,7 +6,7 @@ import PatinaStore
 /// members meanwhile.
 final class MigrationLink: Sendable {
     private struct State: Sendable {
-        var decision: Result<[String], StoreError>?
+        var decision: Result<MigrationClaim.Grant, StoreError>?
         /// The running transaction has asked for the lease, so the members must hear how it ends.
         var hasClaimed = false
         var listener: (claimed: @Sendable (MigrationClaim) -> Void, ended: @Sendable (UInt64) -> Void)?
@@ -22,10 +22,10 @@ final class MigrationLink: Sendable {
         state.withLock { $0.listener = (claimed, ended) }
     }
 
-    func decide(_ decision: Result<[String], StoreError>) { state.withLockSignalling { $0.decision = decision } }
+    func decide(_ decision: Result<MigrationClaim.Grant, StoreError>) { state.withLockSignalling { $0.decision = decision } }
 
     /// The store's `MigrationClaim.Broker`.
-    func take(_ claim: MigrationClaim, after duration: Duration) throws(StoreError) -> [String] {
+    func take(_ claim: MigrationClaim, after duration: Duration) throws(StoreError) -> MigrationClaim.Grant {
         var claim = claim
         claim.duration = duration
         let claimed = state.withLock { state in

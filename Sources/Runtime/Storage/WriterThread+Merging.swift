@@ -19,6 +19,7 @@ extension WriterThread {
                 let result = store.execute(task)
                 store.courtesy.isAwaited = nil
                 recordObservers.publish(store)
+                pendingVersions.publish(store)
                 guard store.courtesy.hasGivenWay else { return completion(result) }
                 // The merge yielded to waiting local transactions, and runs again after them.
                 let job = job(task, completion)

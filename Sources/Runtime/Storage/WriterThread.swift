@@ -76,6 +76,7 @@ final class WriterThread: Sendable {
     let recordObservers = ClusterRecordObservers()
     let schemas = SchemaPublisher()
     let schemaWatch: SchemaWatch
+    let pendingVersions = PendingVersions()
     let migrations = MigrationLink()
     let bounds: WriterLimits
     private let maintenance: MaintenanceConfiguration
@@ -157,6 +158,7 @@ final class WriterThread: Sendable {
             let isCheckDue = Instant.now >= nextCheck
             if isCheckDue || store.isPausing { handoff.giveBack() }
             recordObservers.publish(store)
+            pendingVersions.publish(store)
             schemas.publish(store)
             waiting.update(with: store, for: self)
             derived.update(with: store, for: self)

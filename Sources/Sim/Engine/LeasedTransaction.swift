@@ -24,7 +24,7 @@ struct LeasedTransaction {
         }
     }
 
-    private func resume(with decision: Result<[String], StoreError>?, _ claim: MigrationClaim, attempt: Int) {
+    private func resume(with decision: Result<MigrationClaim.Grant, StoreError>?, _ claim: MigrationClaim, attempt: Int) {
         guard let pending = process.agent?.migration, let store = process.store else { return }
         // The process may end while the transaction runs.
         withExtendedLifetime(process) {
@@ -35,9 +35,9 @@ struct LeasedTransaction {
                 simulation.agents?.outcome.migrationRetries += 1
                 pending.resume = { resume(with: $0, claim, attempt: attempt) }
                 simulation.schedule(.migrationRetry, at: host, simulation.clock.now + Self.retryDelay)
-            case .success(let notices):
+            case .success(let lease):
                 simulation.agents?.outcome.migrationLeases += 1
-                pending.grant = (claim.tables, notices)
+                pending.grant = (claim.tables, lease)
                 if process.acceptsCommands { run(attempt: attempt) } else { simulation.refuse(at: host) }
                 pending.grant = nil
                 if host.process === process { notify(.migrationEnded(version: store.ledger.head(of: store.actor))) }

@@ -50,6 +50,8 @@ private struct MigratingClient {
     func run() throws(StoreError) {
         let (before, seen) = (store.clusterRecordRevision, store.ledger)
         let old = if let recipe { try store.declaredSchema().table(named: recipe.tableName) } else { DeclaredTable?.none }
+        var unseen: [UnseenWrite] = []
+        if case .revert = recipe { unseen = simulation.agents?.migrations.unseenWrites(at: host) ?? [] }
         let outcome =
             if case .revert(let entry) = recipe {
                 try store.revertSchemaChange(entry.id)
@@ -61,7 +63,9 @@ private struct MigratingClient {
         simulation.chargeSyncs(to: host)
         if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
         // The checks read the store, which a disk fault may prevent. The transaction must be announced in any case.
-        if let recipe { try? simulation.agents?.migrations.committed(recipe, mark: mark, outcome, seen: seen, old: old, at: host) }
+        if let recipe {
+            try? simulation.agents?.migrations.committed(recipe, mark: mark, outcome, seen: seen, old: old, unseen: unseen, at: host)
+        }
         for chunks in outcome.chunksByVersion { simulation.committed(chunks, process, at: host) }
         simulation.scheduleSchemaWork(of: host)
         simulation.scheduleTurn(at: host)

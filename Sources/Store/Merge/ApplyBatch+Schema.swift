@@ -163,6 +163,10 @@ extension ApplyBatch {
         }
         try UnseenWrites(replica: replica).review(subjects, among: discards)
         for entry in subjects.compactMap({ discards[$0] }) where !entry.discard.hasLocalValues {
+            // A concurrent drop may have made the archive already.
+            guard replica.catalog.has(DroppedName(table: entry.discard.subject.table, column: entry.discard.subject.column)) else {
+                continue
+            }
             var earlier = entry.seen
             // The rows of another migration in this batch would come too late for the archive.
             for version in incoming.filter({ !$0.hasRows || incoming.count == 1 }).map(\.version) {

@@ -9,6 +9,8 @@ struct UnseenWrites {
     static let byteLimit: Int64 = 256 << 20
     /// What an entry counts for, in addition to its row.
     private static let entryBytes = 256
+    /// The archived values that are in memory at a time.
+    private static let archiveRows = 500
 
     let replica: ReplicaState
 
@@ -25,8 +27,11 @@ struct UnseenWrites {
         for entry in entries {
             let subject = entry.discard.subject
             let isStored = replica.catalog.has(DroppedName(table: subject.table, column: subject.column))
-            // Another writer may have known the conversion already, so only this node's own writes are certain to precede it.
-            for actor in subject.conversion == nil ? replica.ledger.actors : [replica.actor] {
+            if !isStored, entry.isRepeated { try reviewArchive(of: entry) }
+            if entry.absent.contains(replica.actor), try Bookkeeping.readMeta(connection, appliedKey(subject)) == nil {
+                try Bookkeeping.writeMeta(connection, appliedKey(subject), Int64(try replica.upcomingVersion()))
+            }
+            for actor in replica.ledger.actors where subject.conversion == nil || precedes(actor, entry) {
                 guard let known = replica.ledger[actor] else { continue }
                 var candidates = known.unfinished
                 if isStored { candidates.insert(known.complete) }
@@ -41,55 +46,109 @@ struct UnseenWrites {
         }
     }
 
-    /// Looks through arriving chunks for writes to dropped tables and columns.
-    func note(_ chunks: [Chunk], among discards: Discards) throws(StoreError) {
-        guard !discards.drops.isEmpty else { return }
-        for chunk in chunks {
-            var drops: [Discards.Entry]?
-            let isAffected = ChunkHeader.contains(chunk.body) { table, column in
-                if column == nil { drops = discards.drops[String(decoding: table, as: UTF8.self)] }
-                return drops?.contains { drop in
-                    (column.map(drop.discard.subject.column.utf8.elementsEqual) ?? drop.discard.subject.column.isEmpty)
-                        && !drop.settled.contains(chunk.id)
-                } ?? false
+    /// Whether an actor's unsettled versions count as written before a discard. One that has held its writes resumes them after it, and
+    /// reports the exceptions itself.
+    private func precedes(_ actor: ActorID, _ entry: Discards.Entry) -> Bool { actor == replica.actor || entry.absent.contains(actor) }
+
+    /// The key in `__patina_meta` of this actor's first version after a discard.
+    private func appliedKey(_ subject: Discard.Subject) -> String {
+        "applied discard \(replica.actor.hexadecimal) \(subject.conversion ?? "") \(subject.table)\u{1F}\(subject.column)"
+    }
+
+    /// This actor's past and future versions that follow a discard. If a snapshot has brought it, only the future ones are certain.
+    func takeVersions(following discard: Discard) throws(StoreError) -> VersionSets {
+        let key = appliedKey(discard.subject)
+        let upcoming = try replica.upcomingVersion()
+        let first = try Bookkeeping.readMeta(connection, key).map { UInt64(clamping: $0) } ?? upcoming
+        let deletion = try connection.prepareUncached("DELETE FROM __patina_meta WHERE key = ?1")
+        try deletion.bind(1, text: key)
+        try deletion.run()
+        var versions = VersionSets()
+        versions.insert(IntervalSet(min(max(first, 1), Bookkeeping.lastVersion)...Bookkeeping.lastVersion), of: replica.actor)
+        return versions
+    }
+
+    /// Looks for values that an earlier drop of a column has archived, and that a concurrent one had not seen.
+    private func reviewArchive(of entry: Discards.Entry) throws(StoreError) {
+        let (subject, archive, seen) = (entry.discard.subject, ColumnArchive(connection), entry.seen)
+        guard let table = replica.catalog.table(onWire: subject.table),
+            let stored = try archive.find(table: table.id, column: subject.column)
+        else { return }
+        let tables = [Changeset.Table(name: subject.table, columns: [subject.column])]
+        var cursor: [Value]?
+        repeat {
+            let portion = try archive.read(stored, after: cursor, limit: Self.archiveRows)
+            for row in portion.rows {
+                guard let clock = row.clock, clock.cell.site < replica.sites.actors.count else { continue }
+                let version = ActorVersion(replica.sites.actors[clock.cell.site], clock.cell.version)
+                guard seen[version.actor]?.contains(version.version) == true, let discard = entry.change(missing: version) else { continue }
+                let cell = CellChange(column: 0, columnVersion: clock.cell.columnVersion, sequence: clock.cell.sequence, value: row.value)
+                let change = RowChange(
+                    table: 0, key: PackedKey.encode(row.key), causalLength: clock.causalLength, sentinel: nil, cells: [cell])
+                let time = try Bookkeeping.readTimestamp(connection, id: Bookkeeping.versionID(clock.cell.site, version.version))
+                let milliseconds = time.map { $0.unixNanoseconds / 1_000_000 } ?? stored.archivedAt
+                try insert(Changeset(tables: tables, rows: [change]), of: version, writtenAt: milliseconds, for: discard)
             }
-            if isAffected { try keep(chunk, for: discards.drops, discards) }
+            cursor = portion.next
+        } while cursor != nil
+    }
+
+    /// Looks through arriving chunks for writes to what was dropped or converted.
+    func note(_ chunks: [Chunk], among discards: Discards) throws(StoreError) {
+        guard !discards.watched.isEmpty else { return }
+        for chunk in chunks {
+            var (entries, affected): ([Discards.Entry], BytewiseDictionary<[Discards.Entry]>) = ([], [:])
+            _ = ChunkHeader.contains(chunk.body) { table, column in
+                if column == nil { entries = discards.watched[String(decoding: table, as: UTF8.self)] ?? [] }
+                for entry in entries {
+                    let subject = entry.discard.subject
+                    guard column.map(subject.column.utf8.elementsEqual) ?? subject.column.isEmpty,
+                        subject.conversion == nil || entry.absent.contains(chunk.id.actor), !entry.settled.contains(chunk.id)
+                    else { continue }
+                    affected[subject.table, default: []].append(entry)
+                }
+                return false
+            }
+            if !affected.isEmpty { try keep(chunk, for: affected, discards) }
         }
     }
 
     private func keep(_ chunk: Chunk, for entries: BytewiseDictionary<[Discards.Entry]>, _ discards: Discards) throws(StoreError) {
-        guard replica.options.sharedSchema.mutant != .unseenWritesIgnored, let changeset = try? ChangesetCodec.decode(chunk.body) else {
-            return
-        }
+        guard let changeset = try? ChangesetCodec.decode(chunk.body) else { return }
         let version = ActorVersion(chunk.id.actor, chunk.id.version)
         let affected = changeset.tables.map { table in
-            (entries[table.name] ?? []).compactMap { $0.change(missing: version) }.filter { discard in
-                !discards.isSettled(version, for: discard.subject) && (discard.subject.conversion == nil || version.actor == replica.actor)
+            (entries[table.name] ?? []).compactMap { entry -> (Discard, Bool)? in
+                guard let discard = entry.change(missing: version), !discards.isSettled(version, for: discard.subject) else { return nil }
+                let isEarlier = precedes(version.actor, entry)
+                return discard.subject.conversion == nil || isEarlier ? (discard, isEarlier) : nil
             }
         }
         for row in changeset.rows {
             let table = changeset.tables[row.table]
-            for discard in affected[row.table] {
+            for (discard, isEarlier) in affected[row.table] {
                 var kept = row
                 kept.table = 0
                 if !discard.subject.column.isEmpty {
                     kept.cells.removeAll { table.columns[$0.column] !== discard.subject.column }
                     guard let value = kept.cells.first?.value else { continue }
-                    if row.sentinel != nil, !isChosen(value, for: discard, isOwn: version.actor == replica.actor) { continue }
+                    if row.sentinel != nil, !isChosen(value, for: discard, isEarlier: isEarlier) { continue }
                 }
-                try insert(Changeset(tables: [table], rows: [kept]), of: chunk, for: discard)
+                try insert(
+                    Changeset(tables: [table], rows: [kept]), of: version, writtenAt: chunk.timestamp.unixNanoseconds / 1_000_000,
+                    for: discard)
             }
         }
     }
 
     /// Whether an inserted value may be the application's. A node that is still rebuilding the table inserts defaults into a column that
-    /// it has dropped. If a default cannot be told from a value, the report is left to the writer, which knows when it dropped the column.
-    private func isChosen(_ value: Value, for discard: Discard, isOwn: Bool) -> Bool {
+    /// it has dropped. If a default cannot be told from a value, only a write that is known to precede the drop is reported.
+    private func isChosen(_ value: Value, for discard: Discard, isEarlier: Bool) -> Bool {
         discard.subject.conversion != nil
-            ? value != .null : value != .null && !value.isIdentical(to: discard.fill) && (isOwn || !discard.hasOtherDefault)
+            ? value != .null : !value.isIdentical(to: discard.fill) && (isEarlier || !discard.hasOtherDefault)
     }
 
-    private func insert(_ changeset: Changeset, of chunk: Chunk, for discard: Discard) throws(StoreError) {
+    private func insert(_ changeset: Changeset, of version: ActorVersion, writtenAt: Int64, for discard: Discard) throws(StoreError) {
+        guard replica.options.sharedSchema.mutant != .unseenWritesIgnored else { return }
         try createTable()
         let used = try connection.integer("SELECT coalesce((SELECT total FROM \(Self.table) ORDER BY id DESC LIMIT 1), 0)")
         guard let row = changeset.rows.first else { return }
@@ -101,12 +160,12 @@ struct UnseenWrites {
         let (key, content) = used < Self.byteLimit ? (row.key, ChangesetCodec.encode(changeset)) : ([], [])
         let insert = try connection.statement("INSERT OR IGNORE INTO \(Self.table) VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)")
         try insert.bind(1, blob: discard.bytes)
-        try insert.bind(2, blob: chunk.id.actor.bytes)
-        try insert.bind(3, chunk.id.version)
+        try insert.bind(2, blob: version.actor.bytes)
+        try insert.bind(3, version.version)
         try insert.bind(4, blob: key)
         // A large row arrives in several chunks.
         try insert.bind(5, content.isEmpty ? 0 : row.cells.first?.sequence ?? row.sentinel?.sequence ?? 0)
-        try insert.bind(6, chunk.timestamp.unixNanoseconds / 1_000_000)
+        try insert.bind(6, writtenAt)
         try insert.bind(7, blob: content)
         try insert.bind(8, used + Int64(Self.entryBytes + content.count))
         try insert.run()

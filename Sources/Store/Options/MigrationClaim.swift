@@ -3,8 +3,20 @@ import PatinaCore
 /// What a transaction that drops, converts or moves data needs from the other members before it commits
 /// (`docs/internals/migrations.md`).
 package struct MigrationClaim: Hashable, Sendable {
-    /// Obtains the lease while the transaction is open. It returns the notices for the client, or throws to roll back.
-    package typealias Broker = (MigrationClaim) throws(StoreError) -> [String]
+    /// Obtains the lease while the transaction is open. It throws to roll back.
+    package typealias Broker = (MigrationClaim) throws(StoreError) -> Grant
+
+    package struct Grant: Hashable, Sendable {
+        /// For the client.
+        package var notices: [String]
+        /// All other hosts, and those of them that hold their writes.
+        package var peers: [ActorID]
+        package var holding: [ActorID]
+
+        package init(notices: [String], peers: [ActorID], holding: [ActorID]) {
+            (self.notices, self.peers, self.holding) = (notices, peers, holding)
+        }
+    }
 
     /// The ids of the tables in which it writes, drops or converts something, without the built-in ones.
     @Bytewise package var tables: [String]

@@ -61,7 +61,7 @@ struct RebuildPlan {
         let tables = [from, to].map { definition(storing: $0, name: table.name) }
         let fills = to.replicatedColumns.map { "\($0.id) \(to.shownFill(of: $0).literal)" }
         let indexes = newIndexes.map { PhysicalSchemaText.createIndex($0.declaration, of: to, name: "new", tableName: table.name) }
-        return (tables + fills + dropped.map(\.id) + indexes).joined(separator: "\n")
+        return (tables + fills + dropped.map { "\($0.id) with clocks" } + indexes).joined(separator: "\n")
     }
 
     /// The definition of a table that stores rows exactly as `declaration` does, without an index for its key.

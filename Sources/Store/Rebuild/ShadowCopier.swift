@@ -29,13 +29,7 @@ struct ShadowCopier {
     @discardableResult
     func copy(_ selection: RowSelection) throws(StoreError) -> Int64 {
         let count = try insert(selection)
-        for (place, column) in plan.dropped.enumerated() {
-            let archive = quoted(record.archive(place))
-            let columns = (plan.oldIdentity + plan.separateKey + [quoted(column.name)]).joined(separator: ", ")
-            try connection.execute(
-                "INSERT INTO \(archive) SELECT \(columns) FROM \(source) WHERE NOT \(showsFill(column, in: source)) AND",
-                selection, on: plan.oldIdentity)
-        }
+        for (place, column) in plan.dropped.enumerated() { try archive(column, selection, in: record.archive(place)) }
         if !plan.converted.isEmpty { try convert(selection) }
         return count
     }
@@ -106,6 +100,34 @@ struct ShadowCopier {
         guard var detail = error.detail else { return .sqlite(code: code, message: text, sql: nil) }
         detail.table = plan.table.name
         return StoreError(detail, text)
+    }
+
+    // MARK: Dropped columns
+
+    private func archive(_ column: DeclaredColumn, _ selection: RowSelection, in storage: String) throws(StoreError) {
+        let (table, identity) = (plan.table, plan.oldIdentity)
+        let (columns, number) = (identity + plan.separateKey + [quoted(column.name)], table.columnNumbers[column.name])
+        let rows = try connection.prepareUncached(
+            "SELECT \(columns.joined(separator: ", ")), \(showsFill(column, in: source)) FROM \(source) WHERE "
+                + selection.condition(on: identity))
+        try selection.bind(to: rows)
+        let insert = try connection.prepareUncached("INSERT INTO \(quoted(storage)) VALUES (\(columns.map { _ in "?, " }.joined())?)")
+        let keyColumns = (plan.separateKey.isEmpty ? 0 : identity.count)..<(columns.count - 1)
+        while try rows.step() {
+            let values = rows.values(0..<columns.count)
+            let (key, rowid) = (PackedKey.encode(Array(values[keyColumns])), table.keying == .packedKey ? 0 : rows.integer(0))
+            var clock: ColumnArchive.Clock?
+            if !unflushed.isInserted(key: key), let row = try replica.clocks.readUnchecked(table, rowid: rowid, key, 0..<key.count)?.clock {
+                var cell =
+                    row.cells.first { $0.column == number } ?? CellClock(column: 0, columnVersion: 0, site: 0, version: 0, sequence: 0)
+                if unflushed.contains(key: key, column: column.id) { cell.columnVersion += 1 }
+                clock = ColumnArchive.Clock(causalLength: row.causalLength, cell: cell)
+            }
+            // A cell that was set back to the fill has to win over older writes that arrive late.
+            guard rows.integer(Int32(columns.count)) == 0 || (clock?.cell.columnVersion ?? 0) > 1 else { continue }
+            try insert.bind(values + [clock.map { Value.blob($0.bytes) } ?? .null])
+            try insert.run()
+        }
     }
 
     // MARK: Converted columns

@@ -52,7 +52,7 @@ struct TableRebuild {
         if try journal.cancel(table: plan.table.id) { replica.schemaWork.mayHaveCleanup = true }
         let record = try begin(isOnline: false)
         var copier = ShadowCopier(replica: replica, plan: plan, record: record, refusesUnfitRows: true)
-        if !plan.converted.isEmpty { copier.unflushed = UnflushedCells(of: plan.table, replica) }
+        if !plan.converted.isEmpty || !plan.dropped.isEmpty { copier.unflushed = UnflushedCells(of: plan.table, replica) }
         try copier.copy(.range(after: nil, through: nil))
         try finish(record, isOnline: false, register)
     }
@@ -130,7 +130,7 @@ struct TableRebuild {
         var record = try journal.add(table: plan.table.id, signature: plan.signature)
         try connection.execute(plan.definition(storing: plan.to, name: record.shadow))
         try connection.execute(plan.auxiliaryDefinition(name: record.rejected, values: plan.commonColumns.count))
-        for place in plan.dropped.indices { try connection.execute(plan.auxiliaryDefinition(name: record.archive(place), values: 1)) }
+        for place in plan.dropped.indices { try connection.execute(plan.auxiliaryDefinition(name: record.archive(place), values: 2)) }
         for place in plan.newIndexes.indices {
             let sorter = IndexSorter(connection, plan, record, place: place)
             if isOnline, sortsIndexes { try sorter.begin() } else { try connection.execute(sorter.indexDefinition) }

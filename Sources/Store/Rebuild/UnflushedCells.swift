@@ -36,5 +36,7 @@ struct UnflushedCells {
         }
     }
 
+    func isInserted(key: [UInt8]) -> Bool { rows.contains(key) }
+
     func contains(key: [UInt8], column: String) -> Bool { rows.contains(key) || cells[key]?.contains(column) == true }
 }

@@ -55,28 +55,38 @@ struct ColumnRestorer {
         return current.column(id: job.source) == nil && current.column(id: job.target) != nil
     }
 
-    /// Restores the next values inside the open, capturing transaction. A value that was written since the revert is kept.
+    /// By packed key, the winners among the writes that the drop had not seen.
+    typealias UnseenValues = [[UInt8]: CellChange]
+
+    /// Restores the next values inside the open, capturing transaction. A cell that was written since the revert is kept.
     ///
+    /// - Parameter unseen: loses the values that an archived one beats.
     /// - Returns: the number of values that were left out because their rows were inserted again since the drop.
     @discardableResult
-    func step(_ job: Job, rows limit: Int) throws(StoreError) -> Int {
+    func step(_ job: Job, unseen: inout UnseenValues) throws(StoreError) -> Int {
         var (next, skipped): ([Value]?, Int) = (nil, 0)
         let archive = ColumnArchive(connection)
         if let table = replica.catalog.table(onWire: job.table), let entry = try archive.find(table: table.id, column: job.source) {
-            let portion = try archive.read(entry, after: job.cursor.flatMap { try? PackedKey.decode($0) }, limit: limit)
-            // Release 0.5.0 did not record what a drop had seen.
+            let portion = try archive.read(entry, after: job.cursor.flatMap { try? PackedKey.decode($0) }, limit: Self.stepRows)
             let seen = try replica.discards()[Discard.Subject(table: job.table, column: job.source)]?.seen
+            let target = table.wireColumnNumbers[job.target]
             var rows: [(key: [Value], value: Value)] = []
             for row in portion.rows {
-                if let seen, let insertion = try clock(of: row.key, in: table)?.sentinel,
-                    seen[replica.sites.actors[insertion.site]]?.contains(insertion.version) != true
-                {
-                    continue
+                if let current = try clock(of: row.key, in: table) {
+                    guard belongs(row, to: current, of: table, seen: seen) else {
+                        skipped += 1
+                        continue
+                    }
+                    if current.cells.contains(where: { $0.column == target }) { continue }
                 }
-                rows.append(row)
+                if !unseen.isEmpty, case let key = PackedKey.encode(row.key), let rival = unseen[key] {
+                    if rival.beats(row.value, columnVersion: row.clock?.cell.columnVersion ?? 0) { continue }
+                    unseen[key] = nil
+                }
+                rows.append((row.key, row.value))
             }
-            _ = try write(rows, to: job.target, of: table, replacesValues: false)
-            (next, skipped) = (portion.next, portion.rows.count - rows.count)
+            _ = try write(rows, to: job.target, of: table)
+            next = portion.next
         }
         if let next {
             try connection.execute(
@@ -87,24 +97,49 @@ struct ColumnRestorer {
         return skipped
     }
 
-    /// Writes the values that the drop had not seen over the archived ones, in the revert's own transaction.
+    /// Whether an archived value belongs to the present incarnation of its row.
     ///
-    /// - Returns: the versions with a value that was not kept, or that the table rejects.
-    func restoreUnseenValues(_ job: Job) throws(StoreError) -> Set<ActorVersion> {
-        guard let table = replica.catalog.table(onWire: job.table) else { return [] }
-        var (found, failed): ([(key: [Value], cell: CellChange, version: ActorVersion)], Set<ActorVersion>) = ([], [])
+    /// - Parameter seen: nil for a drop of release 0.5.0.
+    private func belongs(_ row: ColumnArchive.Row, to current: RowClock, of table: Table, seen: VersionSets?) -> Bool {
+        if let archived = row.clock {
+            guard archived.causalLength == current.causalLength else { return false }
+            // Only the collection of a tombstone could make a causal length repeat.
+            if table.retention == nil { return true }
+        }
+        guard let seen, let insertion = current.sentinel else { return true }
+        return seen[replica.sites.actors[insertion.site]]?.contains(insertion.version) == true
+    }
+
+    /// The values that the drop had not seen and whose rows still exist, and the versions that this node cannot restore.
+    func unseenValues(_ job: Job) throws(StoreError) -> (
+        values: UnseenValues, writes: [(key: [UInt8], version: ActorVersion)], failed: Set<ActorVersion>
+    ) {
+        var (values, writes, failed) = (UnseenValues(), [(key: [UInt8], version: ActorVersion)](), Set<ActorVersion>())
         try UnseenWrites(replica: replica).scan { discard, write, changeset throws(StoreError) in
             guard discard.subject == Discard.Subject(table: job.table, column: job.source) else { return true }
-            if let row = changeset?.rows.first, let cell = row.cells.first, let key = try? PackedKey.decode(row.key) {
-                if try clock(of: key, in: table)?.causalLength == row.causalLength { found.append((key, cell, write.version)) }
-            } else {
+            guard let table = replica.catalog.table(onWire: job.table),
+                replica.ledger.isComplete(write.version.actor, write.version.version),
+                let row = changeset?.rows.first, let cell = row.cells.first, let key = try? PackedKey.decode(row.key),
+                key.count == table.keyColumns.count
+            else {
                 failed.insert(write.version)
+                return true
             }
+            guard try clock(of: key, in: table)?.causalLength == row.causalLength else { return true }
+            if values[row.key]?.beats(cell.value, columnVersion: cell.columnVersion) != true { values[row.key] = cell }
+            writes.append((row.key, write.version))
             return true
         }
-        found.sort { $0.cell.columnVersion < $1.cell.columnVersion }
-        let rejected = try write(found.map { ($0.key, $0.cell.value) }, to: job.target, of: table, replacesValues: true)
-        return failed.union(rejected.map { found[$0].version })
+        return (values, writes, failed)
+    }
+
+    /// Writes the unseen values that are left after the job's last step. Returns the keys of those that the table rejects.
+    func restore(_ unseen: UnseenValues, of job: Job, inOrder keys: [[UInt8]]) throws(StoreError) -> Set<[UInt8]> {
+        guard let table = replica.catalog.table(onWire: job.table) else { return Set(keys) }
+        var left = unseen
+        let rows = keys.compactMap { key in left.removeValue(forKey: key).map { (key: key, value: $0.value) } }
+        let rejected = try write(rows.map { ((try? PackedKey.decode($0.key)) ?? [], $0.value) }, to: job.target, of: table)
+        return Set(rejected.map { rows[$0].key })
     }
 
     /// Nil if there is no such row.
@@ -118,21 +153,20 @@ struct ColumnRestorer {
     }
 
     /// Returns the positions of the rows that were not updated.
-    private func write(_ rows: [(key: [Value], value: Value)], to id: String, of table: Table, replacesValues: Bool) throws(StoreError)
+    private func write(_ rows: [(key: [Value], value: Value)], to id: String, of table: Table) throws(StoreError)
         -> [Int]
     {
         guard let number = table.wireColumnNumbers[id] else { return Array(rows.indices) }
         let column = quoted(table.columns[number].name)
-        let key = table.keyColumns.enumerated().map { "\(quoted($1.name)) = ?\($0 + 3)" }.joined(separator: " AND ")
+        let key = table.keyColumns.enumerated().map { "\(quoted($1.name)) = ?\($0 + 2)" }.joined(separator: " AND ")
         // As in a merge, a value that the table rejects today must not stop the others.
         let update = try connection.prepareUncached(
-            "UPDATE OR IGNORE \(quoted(table.name)) SET \(column) = ?1 WHERE \(key) AND (\(replacesValues ? 1 : 0) OR \(column) IS ?2)")
-        try update.bind(2, table.columns[number].defaultValue ?? .null)
+            "UPDATE OR IGNORE \(quoted(table.name)) SET \(column) = ?1 WHERE \(key)")
         replica.context.updates = nil
         var missed: [Int] = []
         for (position, row) in rows.enumerated() {
             try update.bind(1, row.value)
-            for (offset, value) in row.key.enumerated() { try update.bind(Int32(offset + 3), value) }
+            for (offset, value) in row.key.enumerated() { try update.bind(Int32(offset + 2), value) }
             replica.context.phase = .user
             defer { replica.context.phase = .own }
             try update.run()
@@ -140,5 +174,12 @@ struct ColumnRestorer {
         }
         if let violation = replica.context.excess ?? replica.context.buffer.violation { throw violation }
         return missed
+    }
+}
+
+extension CellChange {
+    /// The rule of `Merge` for two writes of one cell.
+    fileprivate func beats(_ other: Value, columnVersion version: UInt64) -> Bool {
+        columnVersion == version ? value.mergeOrdering(to: other) == .greater : columnVersion > version
     }
 }

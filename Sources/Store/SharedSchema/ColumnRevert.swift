@@ -52,10 +52,10 @@ struct ColumnRevert {
                 + "Revert on a node that had them, or add the column again with ALTER TABLE")
     }
 
-    /// The rest of a table that would exceed the limits of a transaction is left to the background.
+    /// Whether another step leaves room in the transaction for the unseen values and the records.
     private var hasRoom: Bool {
         let buffer = replica.context.buffer
-        return buffer.events.count + 2 * ColumnRestorer.stepRows < replica.options.largestTransaction / 2
+        return buffer.events.count + ColumnRestorer.stepRows < replica.options.largestTransaction / 10 * 9
             && buffer.size < min(QueryMemory.largestChange, CaptureBuffer.sizeLimit) / 4
     }
 
@@ -64,12 +64,25 @@ struct ColumnRevert {
             try restorer.jobs().first { $0.table === column.table && $0.target === column.to }
         }
         guard let first = try job() else { return [] }
-        var skipped = 0
-        while hasRoom, let job = try job() { skipped += try restorer.step(job, rows: ColumnRestorer.stepRows) }
-        let (subject, failed) = (Discard.Subject(table: column.table, column: column.from), try restorer.restoreUnseenValues(first))
-        _ = try runner.dismissUnseenWrites { $0.discard.subject == subject && !failed.contains($0.version) }
         let name = replica.catalog.table(onWire: column.table)?.name ?? column.table
-        return (skipped == 0 ? [] : ["\(skipped) archived values of table \(name) were left out, because their rows were inserted again"])
-            + (try job() == nil ? [] : ["the remaining values of table \(name) are restored in the background"])
+        var (skipped, unseen) = (0, try restorer.unseenValues(first))
+        while hasRoom, let job = try job() { skipped += try restorer.step(job, unseen: &unseen.values) }
+        let notices =
+            skipped == 0 ? [] : ["\(skipped) archived values of table \(name) were left out, because their rows were inserted again"]
+        guard try job() == nil else {
+            // The column would be writable before it has its values, and an old value could then win over a new one.
+            guard acceptsGaps else {
+                throw StoreError(
+                    StoreErrorDetail(.limitExceeded, table: name),
+                    "the values of table \(name) do not fit in one transaction: raise perf.largest_transaction and perf.memory_mb, or "
+                        + "use --force to restore them in the background, and do not write the column until they are back")
+            }
+            return notices + ["the remaining values of table \(name) are restored in the background: do not write the column until then"]
+        }
+        let rejected = try restorer.restore(unseen.values, of: first, inOrder: unseen.writes.map(\.key))
+        let failed = unseen.failed.union(unseen.writes.filter { rejected.contains($0.key) }.map(\.version))
+        let subject = Discard.Subject(table: column.table, column: column.from)
+        _ = try runner.dismissUnseenWrites { $0.discard.subject == subject && !failed.contains($0.version) }
+        return notices
     }
 }

@@ -86,10 +86,10 @@ struct DDLRunner {
         return groups.reduce(0) { $0 + $1.rows }
     }
 
-    func record(_ discards: [Discard], seen: VersionSets, isDismissal: Bool = false) throws(StoreError) {
+    func record(_ discards: [Discard], seen: VersionSets, absent: [ActorID] = [], isDismissal: Bool = false) throws(StoreError) {
         let record = DiscardRecord(
             milliseconds: replica.options.wallClock() / 1_000_000, origin: ActorVersion(replica.actor, try replica.upcomingVersion()),
-            isDismissal: isDismissal, discards: discards, seen: seen)
+            isDismissal: isDismissal, discards: discards, seen: seen, absent: absent)
         try write(record.changes(number: state.transaction?.recordedDiscards ?? 0))
         state.transaction?.recordedDiscards += 1
         (state.discards, state.unseen, state.mayHaveWrites) = (nil, nil, true)

@@ -42,14 +42,14 @@ struct MigrationCommit {
         let discards = try discards(of: transaction, written: writtenIDs, withDroppedValues: translated.withDroppedValues)
         // A peer cannot apply a migration before the record that shares the schema.
         let isUnit = isSupported && transaction.original.isShared
-        if isUnit, !written.isEmpty || !discards.isEmpty {
-            end.notices = try takeLease(on: writtenIDs.sorted() + discards.map(\.subject.table))
-        }
+        let needsLease = isUnit && (!written.isEmpty || !discards.isEmpty)
+        let grant = needsLease ? try takeLease(on: writtenIDs.sorted() + discards.map(\.subject.table)) : nil
+        end.notices = grant?.notices ?? []
         // Statements that wait for the writer may have values of the old type.
         if discards.contains(where: { $0.subject.conversion != nil }) { replica.countMigration() }
         replica.context.buffer.clear()
         if isSupported, !isMarked { try runner.write([.put(DiscardRecord.marker)]) }
-        if isUnit, !discards.isEmpty { try record(discards) }
+        if isUnit, !discards.isEmpty { try record(discards, grant) }
         runner.pin()
         // The entry of the history stays the last record; see `Chunk.controlTable`.
         end.first = try CaptureTranslator(replica, state.transaction ?? transaction).records
@@ -59,18 +59,24 @@ struct MigrationCommit {
     }
 
     /// Tables that the transaction only extends are not among `ids`, so writes to them do not make it fail.
-    private func takeLease(on ids: [String]) throws(StoreError) -> [String] {
+    private func takeLease(on ids: [String]) throws(StoreError) -> MigrationClaim.Grant? {
         let tables = BytewiseSet(ids).sorted().filter { replica.options.builtIn.entry(named: $0) == nil }
-        return try state.broker?(MigrationClaim(tables: tables, seen: replica.ledger.completeVersions)) ?? []
+        return try state.broker?(MigrationClaim(tables: tables, seen: replica.ledger.completeVersions))
     }
 
-    private func record(_ discards: [Discard]) throws(StoreError) {
+    private func record(_ discards: [Discard], _ grant: MigrationClaim.Grant?) throws(StoreError) {
         var seen = replica.ledger.completeVersions
         // The transaction's own version may have rows of the tables.
         let own = try replica.upcomingVersion()
         seen.insert(IntervalSet(own...own), of: replica.actor)
-        try runner.record(discards, seen: seen)
-        try UnseenWrites(replica: replica).review(discards.map(\.subject).filter { $0.conversion == nil }, among: try replica.discards())
+        var absent: [ActorID] = []
+        if let grant, discards.contains(where: \.isAmbiguous) {
+            // The last versions of an actor that is no longer a member may still be on their way.
+            var known = Set(grant.holding + [replica.actor])
+            absent = (grant.peers + replica.ledger.actors).filter { known.insert($0).inserted }.sorted()
+        }
+        try runner.record(discards, seen: seen, absent: absent)
+        try UnseenWrites(replica: replica).review(discards.map(\.subject), among: try replica.discards())
         for discard in discards { try replica.noteCompleteArchive(of: discard.subject) }
     }
 
@@ -88,19 +94,28 @@ struct MigrationCommit {
                 + old.replicatedColumns.compactMap { column in
                     var discard = Discard(Discard.Subject(table: id, column: column.id), changeID: change, tableName: new.name)
                     if let kept = new.column(id: column.id) {
-                        // The PostgreSQL port converts a type by rewriting the values, and keeps the type in an annotation.
-                        let isRewritten = written.contains(id) && (kept.type !== column.type || kept.annotations != column.annotations)
+                        // The PostgreSQL port keeps the type in an annotation.
+                        let hasOtherType = kept.type !== column.type || kept.annotations != column.annotations
+                        let isRewritten = hasOtherType && (written.contains(id) || hadTemporaryColumn(old, transaction, declarations))
                         guard !new.isHidden, isRewritten || new.affinity(of: kept) != old.affinity(of: column) else { return nil }
                         discard.subject.conversion = change
                     }
                     let fill = old.shownFill(of: column)
                     (discard.columnName, discard.fill) = (column.name, fill.contentBytes <= Self.fillBytes ? fill : .null)
                     let stored = transaction.originalTables.first { $0.wireID === id }?.columns.first { $0.wireID === column.id }
-                    discard.hasOtherDefault = column.defaultSQL != nil && (stored?.writesDefault != false || discard.fill != fill)
+                    discard.hasOtherDefault =
+                        column.defaultSQL == nil
+                        ? !column.isNotNull && fill != .null : stored?.writesDefault != false || discard.fill != fill
                     discard.hasLocalValues = withDroppedValues.contains(id)
                     return discard
                 }
         }
+    }
+
+    /// The PostgreSQL port converts values by way of such a column. It writes no other cell if this host's values stay the same.
+    private func hadTemporaryColumn(_ old: DeclaredTable, _ transaction: SchemaTransaction, _ declarations: SchemaDeclarations) -> Bool {
+        let earlier = BytewiseSet(old.columns.map(\.id) + transaction.original.removedColumns(ofTable: old.id).map(\.column.id))
+        return declarations.removedColumns(ofTable: old.id).contains { !earlier.contains($0.column.id) }
     }
 }
 

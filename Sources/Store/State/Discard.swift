@@ -29,6 +29,9 @@ struct Discard: Hashable {
     /// The dropping transaction wrote the column, and those values were not replicated.
     var hasLocalValues = false
 
+    /// Writes that follow the change look like those that it has missed, so only their writer can tell them apart.
+    var isAmbiguous: Bool { subject.conversion != nil || hasOtherDefault }
+
     init(_ subject: Subject, changeID: String, tableName: String) {
         (self.subject, self.changeID, self.tableName) = (subject, changeID, tableName)
     }
@@ -61,7 +64,7 @@ struct DiscardRecord {
     static let marker = ClusterRecord(kind: .schemaSeen, key: "migrations", value: [])
     /// The oldest records are deleted beyond this number and total size.
     static let (countLimit, byteLimit) = (4_096, 4 << 20)
-    /// Each record has at most this many bytes of discards, and this many ranges of versions.
+    /// Each record has at most this many bytes of discards, and this many ranges of versions or absent actors.
     private static let (discardBytes, rangeLimit) = (16 << 10, 1_024)
 
     /// Since 1970.
@@ -71,6 +74,8 @@ struct DiscardRecord {
     var isDismissal = false
     var discards: [Discard]
     var seen: VersionSets
+    /// The actors that did not hold their writes. Each confirms with a dismissal which of its versions follow an ambiguous discard.
+    var absent: [ActorID] = []
 
     /// Nil for the marker, and for a record that this release cannot read.
     static func decode(_ record: ClusterRecord) -> DiscardRecord? {
@@ -81,8 +86,12 @@ struct DiscardRecord {
                 of: "discards", least: 8, { (reader: inout ByteReader) throws(MalformedInput) in try Discard(from: &reader) }),
             let seen = try? reader.readVersionSets(limit: rangeLimit)
         else { return nil }
+        let absent = try? reader.readList(of: "actors", least: 16) { (reader: inout ByteReader) throws(MalformedInput) in
+            try reader.readActor()
+        }
         return DiscardRecord(
-            milliseconds: time, origin: ActorVersion(actor, version), isDismissal: flags & 1 != 0, discards: discards, seen: seen)
+            milliseconds: time, origin: ActorVersion(actor, version), isDismissal: flags & 1 != 0, discards: discards, seen: seen,
+            absent: absent ?? [])
     }
 
     /// As many records as the content needs.
@@ -105,9 +114,13 @@ struct DiscardRecord {
                 ranges += 1
             }
         }
+        var contents = parts.map { ($0, [ActorID]()) }
+        for start in stride(from: 0, to: absent.count, by: Self.rangeLimit) {
+            contents.append((VersionSets(), Array(absent[start...].prefix(Self.rangeLimit))))
+        }
         var changes: [ClusterRecordChange] = []
         for group in groups {
-            for part in parts {
+            for (part, actors) in contents {
                 var writer = ByteWriter()
                 writer.writeSignedVarint(milliseconds)
                 writer.write(origin.actor)
@@ -115,6 +128,7 @@ struct DiscardRecord {
                 writer.write(UInt8(isDismissal ? 1 : 0))
                 writer.writeList(group) { $0.write(contentsOf: $1) }
                 writer.write(part)
+                writer.writeList(actors) { $0.write($1) }
                 changes.append(.put(ClusterRecord(kind: .schemaSeen, key: "\(name)-\(changes.count)", value: writer.bytes)))
             }
         }
@@ -144,7 +158,10 @@ struct Discards {
         fileprivate var changes: [(discard: Discard, origin: ActorVersion, seen: VersionSets)] = []
         /// The versions that need no attention.
         fileprivate(set) var settled = VersionSets()
+        /// See `DiscardRecord.absent`. Never iterated.
+        fileprivate(set) var absent = Set<ActorID>()
 
+        var isRepeated: Bool { changes.count > 1 }
         var discard: Discard { changes[0].discard }
         var seen: VersionSets { changes.reduce(into: VersionSets()) { $0.insert($1.seen) } }
 
@@ -153,10 +170,9 @@ struct Discards {
             settled.contains(version) ? nil : changes.first { !$0.seen.contains(version) }?.discard
         }
 
-        /// Only one of the tables that concurrent migrations have copied the rows to gets the name, so each of them must have seen a write.
-        /// A drop that a later one has seen was reverted in between. Concurrent migrations of a column fill the same new one.
+        /// Only one of the copies that concurrent migrations have made of a value wins, so each of them must have seen a write. A drop that
+        /// a later one has seen was reverted in between.
         fileprivate mutating func addSeenVersions() {
-            guard discard.subject.column.isEmpty else { return settled.insert(seen) }
             let current = changes.filter { change in !changes.contains { $0.origin != change.origin && $0.seen.contains(change.origin) } }
             for (actor, versions) in current.first?.seen ?? VersionSets() {
                 settled.insert(current.reduce(versions) { $0.intersection($1.seen[actor] ?? IntervalSet()) }, of: actor)
@@ -167,15 +183,16 @@ struct Discards {
     /// Never iterated.
     private var entries: [Discard.Subject: Entry] = [:]
     private var dismissed: [Discard.Subject: VersionSets] = [:]
-    /// The drops that are in force, by the id of their table.
-    private(set) var drops: BytewiseDictionary<[Entry]> = [:]
+    /// By the id of their table, the discards that arriving versions are compared with: the drops that are in force, and the conversions
+    /// that went ahead without an actor.
+    private(set) var watched: BytewiseDictionary<[Entry]> = [:]
+    private var subjects: [Discard.Subject] = []
     /// The tables whose drop was reverted.
     private var restored = BytewiseSet()
 
     init() {}
 
     init(_ records: [DiscardRecord], _ declarations: SchemaDeclarations) {
-        var subjects: [Discard.Subject] = []
         for record in records {
             for discard in record.discards {
                 let subject = discard.subject
@@ -187,21 +204,28 @@ struct Discards {
                     if entries[subject] == nil { subjects.append(subject) }
                     entries[subject, default: Entry()].changes.append((discard, record.origin, record.seen))
                 }
+                if discard.isAmbiguous { entries[subject]?.absent.formUnion(record.absent) }
             }
         }
         for subject in subjects {
             entries[subject]?.settled = dismissed[subject] ?? VersionSets()
             entries[subject]?.addSeenVersions()
-            guard subject.conversion == nil, let entry = entries[subject] else { continue }
-            if subject.column.isEmpty, declarations.table(id: subject.table)?.isHidden == false {
+            guard let entry = entries[subject], subject.conversion == nil || !entry.absent.isEmpty else { continue }
+            if subject.column.isEmpty, subject.conversion == nil, declarations.table(id: subject.table)?.isHidden == false {
                 restored.insert(subject.table)
             } else {
-                drops[subject.table, default: []].append(entry)
+                watched[subject.table, default: []].append(entry)
             }
         }
     }
 
     subscript(subject: Discard.Subject) -> Entry? { entries[subject] }
+
+    /// The discards that went ahead without an actor, which has not confirmed since that it has applied them.
+    func awaitingConfirmation(by actor: ActorID) -> [Discard] {
+        subjects.compactMap { entries[$0] }
+            .filter { $0.absent.contains(actor) && !$0.settled.contains(ActorVersion(actor, Bookkeeping.lastVersion)) }.map(\.discard)
+    }
 
     /// Whether a version's writes to the subject need no attention.
     func isSettled(_ version: ActorVersion, for subject: Discard.Subject) -> Bool {

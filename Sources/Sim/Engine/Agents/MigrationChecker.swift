@@ -59,9 +59,10 @@ final class MigrationChecker {
     /// - Parameters:
     ///   - seen: the host's ledger before the transaction.
     ///   - old: the table as it was then.
+    ///   - unseen: the writes that the host reported then.
     func committed(
         _ recipe: MigrationRecipe, mark: Int, _ outcome: TransactionOutcome, seen: VersionLedger, old: DeclaredTable?,
-        at host: SimulatedHost
+        unseen: [UnseenWrite], at host: SimulatedHost
     ) throws(StoreError) {
         guard let version = outcome.version, let process = host.process, let store = process.store, let old else { return }
         let commit = Commit(version: ActorVersion(host.identity, version), host: host.index, writer: host.writer)
@@ -85,7 +86,7 @@ final class MigrationChecker {
             if isChecked { fills.append(Fill(table: old.id, column: new.id, hasRows: hasRows, commit: commit)) }
             if dropsSource { try dropped(old.column(named: source.name)?.id) }
         case .dropColumn(_, let column): try dropped(old.column(named: column.name)?.id)
-        case .revert(let entry): try checkRevert(of: entry, old: old, schema, process, at: host)
+        case .revert(let entry): try checkRevert(of: entry, unseen: unseen, old: old, schema, process, at: host)
         }
     }
 
@@ -99,16 +100,21 @@ final class MigrationChecker {
         findings.violated(.newDefinitions, "a statement at node:\(host.index) did not see its transaction's new column: \(error)")
     }
 
-    /// Each row that the drop had seen must have its value again.
+    /// Each row that the drop had seen must have its value again. So must each one whose report the revert has ended.
     private func checkRevert(
-        of entry: SchemaHistoryEntry, old: DeclaredTable, _ schema: DeclaredSchema, _ process: Process, at host: SimulatedHost
+        of entry: SchemaHistoryEntry, unseen: [UnseenWrite], old: DeclaredTable, _ schema: DeclaredSchema, _ process: Process,
+        at host: SimulatedHost
     ) throws(StoreError) {
         guard let drop = drops.last(where: { $0.changeID == entry.id }), let column = drop.column, let table = schema.table(id: drop.table),
             table.id == old.id, let restored = table.columns.last, old.column(id: restored.id) == nil
         else { return }
         findings.outcome.revertedColumns += 1
+        let left = Set(unseenWrites(at: host).map(\.number))
+        let settled = Set(unseen.filter { !left.contains($0.number) }.map(\.version))
         for row in rows where row.table.id == table.id && row.table.column(id: column) != nil && isIntact(row.commit) {
-            guard drop.seen.isComplete(row.commit.version.actor, row.commit.version.version) else { continue }
+            guard drop.seen.isComplete(row.commit.version.actor, row.commit.version.version) || settled.contains(row.commit.version) else {
+                continue
+            }
             let query = "SELECT \(quoted(restored.name)) FROM \(quoted(table.physicalName)) WHERE k = \(row.key)"
             guard case let found = try process.rows(of: Statement(query)), found != [[.text("m\(row.key)")]] else { continue }
             return findings.violated(.revertedValues, "node:\(host.index) reverted \(entry.id), and \(query) returns \(found)")
@@ -180,8 +186,12 @@ final class MigrationChecker {
                 for drop in ofTable.filter(saw) { if let next = drop.successor { follow(row, in: next, writtenBy: drop.commit) } }
                 return
             }
-            if (try? process.rows(of: Statement("SELECT 1 FROM \(quoted(table.physicalName)) WHERE k = \(row.key)")))?.isEmpty == true {
-                findings.violated(.migratedWrites, "table \(table.name) lacks the acknowledged row \(row.key)")
+            // A column that was added later lacks the value if its backfill had not seen the row.
+            let written = id == row.table.id ? table.replicatedColumns.filter { row.table.column(id: $0.id) != nil } : []
+            let conditions = ["k = \(row.key)"] + written.map { "\(quoted($0.name)) = 'm\(row.key)'" }
+            let query = "SELECT 1 FROM \(quoted(table.physicalName)) WHERE " + conditions.joined(separator: " AND ")
+            if (try? process.rows(of: Statement(query)))?.isEmpty == true {
+                findings.violated(.migratedWrites, "table \(table.name) lacks the acknowledged row \(row.key), or one of its values")
             }
             for column in id == row.table.id ? row.table.replicatedColumns : [] {
                 let ofColumn = all.filter { $0.column == column.id }
@@ -199,7 +209,7 @@ final class MigrationChecker {
         return drops.compactMap(\.changeID).contains { id in history.contains { $0.statement.hasPrefix("-- revert \(id)") } }
     }
 
-    private func unseenWrites(at host: SimulatedHost) -> [UnseenWrite] {
+    func unseenWrites(at host: SimulatedHost) -> [UnseenWrite] {
         var all: [UnseenWrite] = []
         while let next = try? host.process?.store?.migrations.unseenWrites(after: all.last?.number ?? 0), !next.isEmpty { all += next }
         return all

@@ -9,13 +9,13 @@ final class PendingMigration {
     /// What the transaction has asked for, if it did not get it.
     var claim: MigrationClaim?
     /// The lease, while the transaction runs again.
-    var grant: (tables: [String], notices: [String])?
+    var grant: (tables: [String], lease: MigrationClaim.Grant)?
     /// Continues the transaction that is waiting: with the decision, or with nil to try again.
-    var resume: ((Result<[String], StoreError>?) -> Void)?
+    var resume: ((Result<MigrationClaim.Grant, StoreError>?) -> Void)?
 
     /// The store's `MigrationClaim.Broker`.
-    func take(_ wanted: MigrationClaim) throws(StoreError) -> [String] {
-        if let grant, wanted.tables.allSatisfy(grant.tables.containsBytewise) { return grant.notices }
+    func take(_ wanted: MigrationClaim) throws(StoreError) -> MigrationClaim.Grant {
+        if let grant, wanted.tables.allSatisfy(grant.tables.containsBytewise) { return grant.lease }
         claim = wanted
         throw .otherMigration
     }

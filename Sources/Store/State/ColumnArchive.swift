@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Keeps the values of dropped columns on this node, so that a revert can write them again. It works inside the open transaction.
 ///
-/// A rebuild fills one table for each column that it drops, with the rows whose value differs from the column's fill.
+/// A rebuild fills one table for each column that it drops, with the cells that differ from the column's fill or were updated.
 struct ColumnArchive {
     struct Entry: Hashable {
         /// The local id of the table.
@@ -13,8 +13,37 @@ struct ColumnArchive {
         let archivedAt: Int64
         /// The name of the table that has the values.
         let storage: String
-        /// The number of columns that identify a row in `storage`. They are followed by the key, and then by the value.
+        /// The number of columns that identify a row in `storage`. They are followed by the key, the value and the clock.
         let identityColumns: Int
+    }
+
+    struct Row {
+        let key: [Value]
+        let value: Value
+        /// Nil in the archives of earlier releases, and for a row that the dropping transaction had inserted.
+        let clock: Clock?
+    }
+
+    /// Which incarnation of its row a value belongs to, and which write it comes from.
+    struct Clock {
+        let causalLength: UInt64
+        /// Its column number has no meaning. All its numbers are 0 if the cell was never written.
+        let cell: CellClock
+
+        var bytes: [UInt8] {
+            var writer = ByteWriter()
+            for number in [causalLength, cell.columnVersion, UInt64(cell.site), cell.version, cell.sequence] { writer.writeVarint(number) }
+            return writer.bytes
+        }
+
+        static func decode(_ bytes: [UInt8]) throws(MalformedInput) -> Clock {
+            var reader = ByteReader(bytes)
+            return try Clock(
+                causalLength: reader.readVarint(),
+                cell: CellClock(
+                    column: 0, columnVersion: reader.readVarint(), site: Int(clamping: reader.readVarint()), version: reader.readVarint(),
+                    sequence: reader.readVarint()))
+        }
     }
 
     static let table = "__patina_archives"
@@ -44,7 +73,7 @@ struct ColumnArchive {
     }
 
     /// Reads the next values, each with the primary key of its row. `next` is nil after the last one.
-    func read(_ entry: Entry, after: [Value]?, limit: Int) throws(StoreError) -> (rows: [(key: [Value], value: Value)], next: [Value]?) {
+    func read(_ entry: Entry, after: [Value]?, limit: Int) throws(StoreError) -> (rows: [Row], next: [Value]?) {
         let (identity, selection) = (numberedNames("i", entry.identityColumns), RowSelection.range(after: after, through: nil))
         let statement = try connection.prepareUncached(
             """
@@ -52,14 +81,18 @@ struct ColumnArchive {
             ORDER BY \(identity.joined(separator: ", ")) LIMIT \(limit)
             """)
         try selection.bind(to: statement)
-        let last = Int(statement.columnCount) - 1
+        let hasClocks =
+            try connection.integer("SELECT count(*) FROM pragma_table_xinfo(\(quotedText(entry.storage)), 'main') WHERE name = 'v1'") != 0
+        let last = Int(statement.columnCount) - (hasClocks ? 2 : 1)
         guard last >= identity.count else { throw .corrupt(message: "\(connection.name): the table \(entry.storage) lacks columns") }
-        var rows: [(key: [Value], value: Value)] = []
+        var rows: [Row] = []
         var next: [Value]?
         while try statement.step() {
             next = statement.values(0..<identity.count)
             // The key is stored separately only if it is not the identity.
-            rows.append((statement.values(last > identity.count ? identity.count..<last : 0..<last), statement.value(Int32(last))))
+            let key = statement.values(last > identity.count ? identity.count..<last : 0..<last)
+            let clock = hasClocks ? try? Clock.decode(statement.blob(Int32(last + 1))) : nil
+            rows.append(Row(key: key, value: statement.value(Int32(last)), clock: clock))
         }
         return (rows, rows.count == limit ? next : nil)
     }

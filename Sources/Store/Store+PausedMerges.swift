@@ -20,8 +20,10 @@ extension Store {
             replica.pauses.unreported += changes
             refusals += refused
         }
+        // A drop must not overtake the copy that precedes it in its group.
+        let drops = Set(chunks.filter { $0.ties != .none && catalog.isShared && $0.discardsData }.map(\.id))
         for table in ControlTable.allCases {
-            let own = chunks.filter { $0.controlTable == table && !ledger.contains($0.id) }
+            let own = chunks.filter { $0.controlTable == table && !ledger.contains($0.id) && !drops.contains($0.id) }
             guard !own.isEmpty else { continue }
             try SchemaEditor(replica).create(table, self)
             if table == .clusterRecords { replica.clusterRecordRevision += 1 }
@@ -30,7 +32,7 @@ extension Store {
         }
         try replica.readPauses()
         var rest: [Chunk] = []
-        for var chunk in chunks where chunk.controlTable == nil {
+        for var chunk in chunks where chunk.controlTable == nil || drops.contains(chunk.id) {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), replica.pauses.heldTables(of: chunk).isEmpty {
                 let reason = "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
                 refusals.append(RefusedChunk(id: chunk.id, reason: reason, cause: .unknownPause))

@@ -31,10 +31,12 @@ package struct StoreMigrations {
     }
 
     /// What this node's own versions, apart from those in `seen`, have done to the held tables and to the schema.
-    package func missed(by seen: IntervalSet) throws(StoreError) -> MigrationClaim.Missed {
+    ///
+    /// - Parameter others: versions of other writers to look through as well.
+    package func missed(by seen: IntervalSet, others: VersionSets = VersionSets()) throws(StoreError) -> MigrationClaim.Missed {
         try store.checkUsable()
         try store.refreshStaleMemory()
-        var (unseen, missed) = (VersionSets(), MigrationClaim.Missed.nothing)
+        var (unseen, missed) = (others, MigrationClaim.Missed.nothing)
         unseen.insert((replica.ledger[replica.actor]?.complete ?? IntervalSet()).subtracting(seen), of: replica.actor)
         try replica.readStored(unseen) { chunk throws(StoreError) in
             if PauseMark.tableNames(in: chunk.body).contains(where: replica.shared.heldTables.contains) { missed = .writes }

@@ -45,6 +45,18 @@ import Testing
         #expect(node.isReady && !node.hasSynced && node.mark == .never)
     }
 
+    @Test("readiness: deferred versions stop delaying it only if their schema change stays lost", arguments: [false, true])
+    func lostSchemaChange(isLost: Bool) {
+        var node = node(.never)
+        node.caughtUp(now: .zero)
+        run(&node, at: 0, deferred: 1)
+        let facts = ReadinessTracker.Facts(isAlone: false, areMembersListed: true, deferredVersions: 1, isSchemaChangeLost: isLost)
+        for second in [10, 24, 25] {
+            _ = node.advance(to: .zero + .seconds(second), facts)
+            #expect(node.isReady == (isLost && second == 25))
+        }
+    }
+
     @Test("readiness: a first node has synced at once, but stores that only after it has met a peer", arguments: [SyncMark.never, nil])
     func first(mark: SyncMark?) {
         var first = node(mark, isFirst: true)

@@ -80,6 +80,31 @@ import Testing
         #expect(try cluster.b.text("SELECT DISTINCT state FROM users") == ["active"])
     }
 
+    @Test("migrations: one in a catch-up group does not wait for later writes that exceeded the deferral limit", arguments: [3, 2_000])
+    func fullBacklog(rows: Int) throws {
+        let cluster = try Cluster("backlog", rows: rows) { $0.limits.waitingVersions = 2 }
+        let (a, b) = (cluster.a, cluster.b)
+        let migration = try #require(a.migrate(Self.recipe).version)
+        try a.run("UPDATE users SET state = 'active' WHERE id = 1")
+        let later = try (1...3).flatMap { try a.run("INSERT INTO users VALUES (-\($0), 'later', 'new')").chunks }
+        let served = try a.serve([.versions(a.actor, migration...(migration + 1))]).chunks
+        let required = b.ledger.unapplied(among: a.ledger.completeVersions)
+        _ = b.perform(.apply(chunks: later + served.filter { $0.ties == .none }, empties: []))
+        _ = b.perform(VersionGroup(chunks: served.filter { $0.ties != .none }, empties: [], required: required).operation)
+        #expect(try b.text("SELECT count(state), min(state) FROM users") == ["\(rows + 2)|active"])
+        b.take(later)
+        #expect(try b.text("SELECT count(state) FROM users") == ["\(rows + 3)"])
+    }
+
+    @Test("migrations: a snapshot is refused if an empty table would replace one with rows during its transfer")
+    func snapshotAfterReplacement() throws {
+        let cluster = try Cluster("snapshot-replaced")
+        try cluster.a.migrate(Self.recipe)
+        #expect(cluster.b.refusal(of: try cluster.a.makeCopy())?.contains("was replaced") == true)
+        #expect(try cluster.b.text("SELECT count(cents) FROM users") == ["3"])
+        try cluster.converge()
+    }
+
     @Test("migrations: DDL waits with its rows for a paused table, and for another migration")
     func deferred() throws {
         let cluster = try Cluster("deferred")
@@ -197,6 +222,19 @@ import Testing
         #expect(try cluster.a.unseenTexts() + cluster.b.unseenTexts() + cluster.c.unseenTexts() == [])
     }
 
+    @Test("unseen writes: their host keeps them if the purge overtakes the drop")
+    func purgeFirst() throws {
+        let cluster = try Cluster("purge-first")
+        let (a, b) = (cluster.a, cluster.b)
+        try b.run("UPDATE users SET cents = 1 WHERE id = 3")
+        let migration = try #require(a.migrate(Self.recipe).version)
+        try cluster.harness.expireDrops(in: a)
+        b.take(try a.serve([.versions(a.actor, (migration + 1)...a.ledger.head(of: a.actor))]).chunks)
+        try b.finishUpkeep()
+        try b.learn(from: a)
+        #expect(try b.unseenTexts() == ["users (3) cents=1"])
+    }
+
     @Test("unseen writes: those to a dropped or converted column are kept, and no others", arguments: [3, 60])
     func columns(rows: Int) throws {
         let cluster = try Cluster("columns", rows: rows)
@@ -301,6 +339,28 @@ import Testing
         #expect(throws: StoreError.otherMigration) { try cluster.a.run("CREATE TABLE x (v)", "DELETE FROM users") }
         #expect(claims == [["users"], ["users"], ["users"]])
         #expect(try cluster.a.text("SELECT count(y) FROM users") == ["3"])
+    }
+
+    @Test("migration lease: it covers a table whose name goes to a copy, and a write that the copy has missed is reported")
+    func swappedTable() throws {
+        let cluster = try Cluster("swapped")
+        let (a, b) = (cluster.a, cluster.b)
+        let swap = Self.recipe.map { $0 == "DROP TABLE users" ? "ALTER TABLE users RENAME TO old" : $0 }
+        let id = try #require(a.declaredSchema().table(named: "users")).id
+        a.migrations.broker = { claim throws(StoreError) in
+            #expect(claim.tables.contains(id))
+            throw .otherMigration
+        }
+        #expect(throws: StoreError.otherMigration) { try a.migrate(swap) }
+        a.migrations.broker = nil
+        try b.run("UPDATE users SET name = 'missed' WHERE id = 1")
+        try a.migrate(swap)
+        try cluster.converge()
+        try b.run("UPDATE old SET name = 'later' WHERE id = 2")
+        try cluster.converge()
+        try a.run("DROP TABLE old")
+        try cluster.converge()
+        #expect(try b.unseenTexts() == ["users (1) name='missed'"])
     }
 
     @Test("migration lease: a member refuses writes to the held tables only, and tells what the migration has missed")

@@ -1,11 +1,14 @@
 """Migrations that move or drop data, on real agents: the lease, what readers see meanwhile, and the writes that one has missed."""
 
 import concurrent.futures
+import contextlib
 import json
 import threading
 
 import postgres_clients
+import postgres_server
 import shared_schema
+from postgres_dialogues import converse
 from support import Agent, Workspace, check, check_equal, cpu_bound, time_limit, wait_until
 
 USERS = "CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, name TEXT);"
@@ -72,6 +75,39 @@ def test_same_migration_everywhere(workspace: Workspace) -> None:
     check(len(failures) == 2 and all("UNIQUE" in text for text in failures), f"the failures: {failures}")
     shared_schema.wait_for_content(agents, "the migrated table")
     check_equal(agents[0].client().scalar("SELECT count(*) FROM users"), 101, "the rows")
+
+
+def test_handed_over_write(workspace: Workspace) -> None:
+    """A host writes and stops while a migration is open. The member that has its write makes the migration run again."""
+    hosts = postgres_clients.Pair(workspace, count=3)
+    first, second, third = hosts.agents
+    hosts.psql(USERS, "INSERT INTO users VALUES (1, 'early')")
+    shared_schema.wait_for_content(hosts.agents, "the table")
+    with contextlib.closing(postgres_server.session(hosts.ports[0])[0]) as session:
+        check("ERROR" not in converse(session, "; ".join(["BEGIN", *RECIPE])), "the migration is open")
+        third.client().execute("INSERT INTO users VALUES (2, 'handed over')")
+        wait_for_users([second], 2)
+        third.kill()
+        check("ERROR:40001" in converse(session, "COMMIT"), "the migration is rolled back")
+    first.client().execute(*RECIPE)
+    wait_for_users([first, second], 2)
+
+
+def test_drop_follows_copy(workspace: Workspace) -> None:
+    """A host that catches up applies a drop together with the earlier transaction that copied the rows, so its readers miss none."""
+    first, second = cluster(workspace, 2, 3)
+    second.terminate()
+    for statements in (RECIPE[:2], RECIPE[2:], ["UPDATE users SET name = 'changed'"]):
+        first.client().execute(*statements)
+    first.terminate()
+    connection = second.start().client(60).connection
+    query = json.dumps("SELECT count(*), min(name) FROM users")
+    connection.request("POST", "/v1/subscriptions", query, {"content-type": "application/json"})
+    events = (json.loads(line) for line in connection.getresponse() if line.strip())
+    next(event for event in events if "eoq" in event)
+    first.start()
+    event = next(event for event in events if event.get("change", [""])[0] != "delete")
+    check([3, "changed"] in event.get("change", []), f"the subscription's first change: {event}")
 
 
 def test_positions_cover_ddl(workspace: Workspace) -> None:

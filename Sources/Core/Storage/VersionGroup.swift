@@ -85,6 +85,19 @@ extension Chunk {
         return ties == .reduced && lacksRowsOfMigration ? nil : table
     }
 
+    /// The chunk is a whole version of DDL that drops, converts or purges data. Earlier versions may have copied that data, so it belongs
+    /// to their catch-up group.
+    package var discardsData: Bool {
+        guard id.isComplete, controlTable == .clusterRecords, let rows = (try? ChangesetCodec.decode(body))?.rows else { return false }
+        return rows.contains { row in
+            guard case .text(let kind)? = (try? PackedKey.decode(row.key))?.first, case .blob(let value)? = row.cells.first?.value else {
+                return false
+            }
+            // The only empty record of this kind marks the feature.
+            return kind.elementsEqual("schema_seen".utf8) && !value.isEmpty
+        }
+    }
+
     /// A migration's rows follow its records. Those end with records that nothing overwrites, so a gap after them is one of rows.
     private var lacksRowsOfMigration: Bool {
         guard let last = (try? ChangesetCodec.decode(body))?.rows.last, case .text(let kind)? = (try? PackedKey.decode(last.key))?.first,

@@ -13,6 +13,8 @@ package struct ReadinessTracker: Sendable {
     package static let formerPeersTimeout = Duration.seconds(15)
     /// How long a preparation waits for the members' host names. Very old releases never send one.
     static let namesTimeout = Duration.seconds(2)
+    /// How long deferred versions are awaited once their schema change seems to be lost. The node syncs several times in this period.
+    static let lostSchemaTimeout = Duration.seconds(15)
 
     /// The state of the node, as far as readiness depends on it.
     struct Facts {
@@ -25,6 +27,8 @@ package struct ReadinessTracker: Sendable {
         var awaitsSchema = false
         /// Rows are missing because a version that may have overwritten them is not applied yet.
         var withholdsRows = false
+        /// Every deferred version follows a missing one of a writer that is gone, which may have had the DDL that it needs.
+        var isSchemaChangeLost = false
     }
 
     private enum Preparation { case alone, withPeers, obsolete }
@@ -42,6 +46,7 @@ package struct ReadinessTracker: Sendable {
     package private(set) var isFirst = false
     private var hasMetPeers = false
     private var dueSince: Instant?
+    private var schemaLostSince: Instant?
     private var preparation: Preparation?
     /// The mark that the database should have.
     package private(set) var mark: SyncMark
@@ -123,7 +128,9 @@ package struct ReadinessTracker: Sendable {
         if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout {
             (isCurrent, dueSince) = (true, now)
         }
-        let isApplied = facts.deferredVersions == 0 && !facts.withholdsRows
+        schemaLostSince = isPrepared && facts.isSchemaChangeLost ? schemaLostSince ?? now : nil
+        let hasGivenUp = now - (schemaLostSince ?? now) >= Self.lostSchemaTimeout
+        let isApplied = (facts.deferredVersions == 0 || hasGivenUp) && !facts.withholdsRows
         if isPrepared, !facts.awaitsSchema, isApplied || !isStrict || isStandalone { isReady = true }
         guard let dueSince, preparation == nil, facts.areMembersListed || now - dueSince >= Self.namesTimeout else { return false }
         (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : .alone)

@@ -164,7 +164,8 @@ package final class AvailabilityController: Controller {
         if readiness.needsClock {
             let facts = ReadinessTracker.Facts(
                 isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
-                awaitsSchema: context.awaitsSchema, withholdsRows: context.node.withheldWrites(at: now) != nil)
+                awaitsSchema: context.awaitsSchema, withholdsRows: context.node.withheldWrites(at: now) != nil,
+                isSchemaChangeLost: isSchemaShared && Self.defersOnlyAfterLosses(context.node))
             mustPrepare = readiness.advance(to: now, facts)
             announceReadiness(in: context)
         }
@@ -176,6 +177,13 @@ package final class AvailabilityController: Controller {
         guard let tick else { return }
         isTimerSet = true
         context.wake(self, at: now + tick)
+    }
+
+    private static func defersOnlyAfterLosses(_ node: Node) -> Bool {
+        node.ledger.scattered.allSatisfy { actor in
+            guard let entry = node.ledger[actor], let first = entry.deferred.min else { return true }
+            return first - 1 > entry.contiguous && node.member(actor)?.state.isPresent != true
+        }
     }
 
     private var tick: Duration? {

@@ -94,10 +94,12 @@ final class MigrationController: Controller {
         if context.now >= nextRequest {
             let isAsking = attempt.phase == .asking
             let earlier = context.node.ledger[attempt.holder]?.complete ?? IntervalSet()
-            for member in attempt.members where !isAsking || member.reply != .answer(.granted) {
-                let request = LeaseMessage.Request(
+            let vectorReceivers = isAsking ? attempt.vectorReceivers : 0
+            for (place, member) in attempt.members.enumerated() where !isAsking || member.reply != .answer(.granted) {
+                var request = LeaseMessage.Request(
                     tables: attempt.claim.tables, seen: attempt.claim.seen[member.actor] ?? IntervalSet(), earlier: earlier,
                     duration: LeaseAttempt.duration)
+                if place < vectorReceivers, member.reply == nil { request.vector = attempt.claim.seen }
                 send(.request(request), attempt.number, to: member.actor, in: context)
             }
             nextRequest = context.now + (isAsking ? Self.askingInterval : Self.renewalInterval)
@@ -168,7 +170,14 @@ final class MigrationController: Controller {
         hold = held
         context.write(.urgent) { [tables = held.tables] store, _ throws(StoreError) in
             store.migrations.hold(tables: tables)
-            return try store.migrations.missed(by: request.seen)
+            // A writer that has stopped cannot answer for the versions that it has handed over.
+            var others = VersionSets()
+            if let vector = request.vector {
+                for (actor, versions) in store.ledger.completeVersions where actor != sender {
+                    others.insert(versions.subtracting(vector[actor] ?? IntervalSet()), of: actor)
+                }
+            }
+            return try store.migrations.missed(by: request.seen, others: others)
         } then: { [self] result, context in
             guard hold?.holder == sender, hold?.attempt == attempt else { return }
             // A store that cannot read its versions cannot hand them over either.

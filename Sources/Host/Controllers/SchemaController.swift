@@ -191,9 +191,10 @@ extension Symptom {
     package static let unseenSubject = "unseen writes"
 
     fileprivate init(_ unseen: UnseenWriteSummary) {
+        let verb = !unseen.isConversion ? "dropped" : unseen.column == nil ? "replaced" : "converted"
         let object = unseen.column.map { "column \(unseen.table).\($0)" } ?? "table \(unseen.table)"
         let text =
-            "the schema change \(unseen.changeID) \(unseen.isConversion ? "converted" : "dropped") \(object) without seeing "
+            "the schema change \(unseen.changeID) \(verb) \(object) without seeing "
             + "\(unseen.count) \(unseen.count == 1 ? "write" : "writes") to it: print them with `patina schema unseen`, repeat those that "
             + "matter, and run `patina schema dismiss \(unseen.changeID)`"
         self.init(.unapplied, text, about: "\(Self.unseenSubject) \(unseen.changeID) \(object)")

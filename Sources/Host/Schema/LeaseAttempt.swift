@@ -40,6 +40,9 @@ struct LeaseAttempt {
     var members: [Member]
     var phase = Phase.asking
 
+    /// How many members get the claim's whole version vector. Sending it to all would be quadratic in the size of the cluster.
+    var vectorReceivers: Int { LeaseMessage.vectorLimit / max(1, claim.seen.values.reduce(0) { $0 + $1.ranges.count }) }
+
     /// Nil while answers are awaited.
     func decision(at now: Instant) -> Decision? {
         let waited = now - began

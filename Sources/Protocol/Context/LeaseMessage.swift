@@ -16,6 +16,8 @@ package struct LeaseMessage: Hashable, Sendable {
         package var earlier: IntervalSet
         /// How long to hold the writes, unless another message follows.
         package var duration: Duration
+        /// All versions that the migration has seen, if the member is also to look through those of other writers.
+        package var vector: VersionSets?
 
         package init(tables: [String], seen: IntervalSet, earlier: IntervalSet, duration: Duration) {
             (self.tables, self.seen, self.earlier, self.duration) = (tables, seen, earlier, duration)
@@ -44,6 +46,8 @@ package struct LeaseMessage: Hashable, Sendable {
         case release(version: UInt64)
     }
 
+    /// The most ranges of versions in `Request.vector`.
+    package static let vectorLimit = 32_768
     static let kind: UInt8 = 25
     private static let (tableLimit, durationLimit) = (65_536, 3_600_000)
 
@@ -67,7 +71,9 @@ package struct LeaseMessage: Hashable, Sendable {
             for _ in 0..<(try reader.readCount(limit: Self.tableLimit, of: "tables")) { tables.append(try reader.readString()) }
             let (seen, earlier) = (try reader.readIntervals(), try reader.readIntervals())
             let duration = Duration.milliseconds(try reader.readCount(limit: Self.durationLimit, of: "milliseconds"))
-            content = .request(Request(tables: tables, seen: seen, earlier: earlier, duration: duration))
+            var request = Request(tables: tables, seen: seen, earlier: earlier, duration: duration)
+            if !reader.isAtEnd { request.vector = try reader.readVersionSets(limit: Self.vectorLimit) }
+            content = .request(request)
         case 2:
             guard let answer = Answer(rawValue: try reader.readByte()) else { return nil }
             content = .answer(answer)
@@ -90,6 +96,7 @@ package struct LeaseMessage: Hashable, Sendable {
             writer.writeIntervals(request.seen)
             writer.writeIntervals(request.earlier)
             writer.writeVarint(UInt64(clamping: request.duration.nanoseconds / 1_000_000))
+            if let vector = request.vector { writer.write(vector) }
         case .answer(let answer): writer.write(contentsOf: [2, answer.rawValue])
         case .taken(let holder):
             writer.write(UInt8(3))

@@ -52,6 +52,12 @@ extension ApplyBatch {
         backlog.hasWaivedOverdue = true
     }
 
+    /// Whether the batch has applied a schema change, or has stored the first chunk of one.
+    func advancesMigration(with chunks: [Chunk]) -> Bool {
+        schema.failure == nil
+            && (!schema.expected.isEmpty || chunks.contains { !$0.id.isComplete && ChunkHeader.beginsWithRecords($0.body) })
+    }
+
     /// Splits a group that this batch has found not to be whole. What is in neither part is withheld.
     ///
     /// - Returns: the chunks that depend on no other version or stay invisible, and those to report as refused.

@@ -37,6 +37,13 @@ final class MergeBacklog {
     /// The writer of `outdated`, while that version is still deferred.
     var outdatedWriter: ActorID? { outdated.flatMap { replica.ledger.isComplete($0.actor, $0.version) ? nil : $0.actor } }
 
+    /// So many versions wait for declarations of the shared schema that further ones are refused.
+    var isFullForSharedSchema: Bool {
+        guard replica.shared.isActive, deferred.versions > 0, replica.pauses.active.isEmpty else { return false }
+        return replica.schemaWork.hasRefused || deferred.versions >= replica.options.limits.waitingVersions
+            || deferred.bytes + replica.options.limits.chunkBytes > replica.options.limits.waitingBytes
+    }
+
     /// The sequence numbers that a chunk accounts for; nil means its whole range. A chunk that may lack cells which this node needs
     /// accounts only for the cells that it has, so that sync still requests the others. A chunk that accounts for nothing is refused.
     func claimed(by changeset: Changeset, of id: ChunkID) throws(MergeFailure) -> IntervalSet? {
@@ -60,9 +67,11 @@ final class MergeBacklog {
         do throws(StoreError) {
             let known = deferred.versions > 0 ? try SchemaBookkeeping.waitingBytes(connection, site: site, version: chunk.id.version) : nil
             guard reason != nil || known != nil else { return }
+            // A later chunk may belong to the migration that the others wait for, while its first chunk is held in a catch-up group.
+            let mayUseReserve = chunk.id.sequences.lowerBound > 0 && isFullForSharedSchema
             let fits =
                 deferred.bytes + chunk.body.count <= replica.options.limits.waitingBytes
-                && (known != nil || deferred.versions < replica.options.limits.waitingVersions)
+                && (known != nil || deferred.versions / (mayUseReserve ? 2 : 1) < replica.options.limits.waitingVersions)
             if let reason { deferralReasons.note(reason) }
             // Without a reason, the version was deferred but now fits the schema. Its remaining chunks fall under the limit for partial
             // versions.

@@ -97,6 +97,9 @@ struct DDLRunner {
 
     /// Removes hidden tables for good, and deletes the records that removed tables no longer need.
     func purge(_ ids: [String]) throws(StoreError) {
+        // A host that was away may get the purge before the drop, and must keep its unseen writes before it deletes the table.
+        let discards = try replica.discards()
+        for drop in ids.compactMap({ discards[Discard.Subject(table: $0, column: "")] }) { try record([drop.discard], seen: drop.settled) }
         for id in ids { _ = try change { declarations throws(DDLError) in try declarations.purge(table: id, editContext) } }
         try write(try replica.declarations().obsoleteRecords)
         state.declarations = nil

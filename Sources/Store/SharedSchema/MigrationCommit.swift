@@ -40,6 +40,7 @@ struct MigrationCommit {
         let isSupported = state.support == .complete || state.support == .unknown && isMarked
         let writtenIDs = BytewiseSet(written.map { folded($0.wireID) })
         let discards = try discards(of: transaction, written: writtenIDs, withDroppedValues: translated.withDroppedValues)
+        if state.isBehind, !discards.isEmpty { throw DDLRunner.behind("drop or convert data") }
         // A peer cannot apply a migration before the record that shares the schema.
         let isUnit = isSupported && transaction.original.isShared
         if isUnit, !written.isEmpty || !discards.isEmpty {
@@ -83,7 +84,11 @@ struct MigrationCommit {
             guard let old = transaction.original.table(id: id), !old.isHidden, let new = declarations.table(id: id),
                 let change = transaction.changeIDs[id]
             else { return [] }
-            let ofTable = new.isHidden ? [Discard(Discard.Subject(table: id, column: ""), changeID: change, tableName: old.name)] : []
+            // Writes that follow a renamed table are missing from the copy that takes its name, as if it had been dropped.
+            let heir = declarations.table(named: old.name)?.id ?? id
+            let isReplaced = heir !== id && (written.contains(heir) || transaction.original.table(id: heir) == nil)
+            let whole = Discard.Subject(table: id, column: "", conversion: new.isHidden ? nil : change)
+            let ofTable = new.isHidden || isReplaced ? [Discard(whole, changeID: change, tableName: old.name)] : []
             return ofTable
                 + old.replicatedColumns.compactMap { column in
                     var discard = Discard(Discard.Subject(table: id, column: column.id), changeID: change, tableName: new.name)

@@ -32,6 +32,10 @@ struct SnapshotSchema {
             for table in replica.catalog.tables where !ControlTable.includes(table.name) {
                 let id = folded(table.wireID)
                 if try replica.hasContent(table) {
+                    // Readers would find the other table under this name, and it is empty until the snapshot is installed.
+                    if declared.contains(where: { $0.id !== id && folded($0.physicalName) === folded(table.name) }) {
+                        throw .snapshotRefused("table \(table.name) was replaced by a migration that this node has not applied")
+                    }
                     ids.removeAll { $0 === id }
                 } else if !given.contains(id), replica.options.builtIn.entry(named: table.name) == nil {
                     extra.append(id)

@@ -5,7 +5,7 @@ extension ClusterRecord.Kind {
     static let schemaSeen = ClusterRecord.Kind("schema_seen")
 }
 
-/// The drop of a table or column, or the conversion of a column's values.
+/// The drop of a table or column, or the conversion of a column's values. A table whose name goes to a copy counts as converted.
 struct Discard: Hashable {
     struct Subject: Hashable {
         @Bytewise var table: String
@@ -205,7 +205,7 @@ struct Discards {
 
     /// Whether a version's writes to the subject need no attention.
     func isSettled(_ version: ActorVersion, for subject: Discard.Subject) -> Bool {
-        subject.column.isEmpty && restored.contains(subject.table)
+        subject.column.isEmpty && subject.conversion == nil && restored.contains(subject.table)
             || (entries[subject]?.settled ?? dismissed[subject])?.contains(version) == true
     }
 }

@@ -9,7 +9,7 @@ import postgres_clients
 import postgres_server
 import shared_schema
 from postgres_dialogues import converse
-from support import Agent, Workspace, check, check_equal, cpu_bound, time_limit, wait_until
+from support import Agent, Workspace, check, check_equal, cpu_bound, nightly, time_limit, wait_until
 
 USERS = "CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, name TEXT);"
 RECIPE = [
@@ -108,6 +108,22 @@ def test_drop_follows_copy(workspace: Workspace) -> None:
     first.start()
     event = next(event for event in events if event.get("change", [""])[0] != "delete")
     check([3, "changed"] in event.get("change", []), f"the subscription's first change: {event}")
+
+
+@nightly
+@time_limit(300)
+def test_return_after_many_writes(workspace: Workspace) -> None:
+    """More writes follow a migration than a host can defer. A host that returns becomes ready, and has all of them by then."""
+    first, second = cluster(workspace, 2, 1_500)
+    second.terminate()
+    client = first.client()
+    client.execute(*RECIPE)
+    client.execute("UPDATE users SET name = 'changed' WHERE id = 1")
+    for _ in range(4_500):
+        client.execute("INSERT INTO users (name) VALUES ('later')")
+    second.start()
+    wait_until(lambda: second.client().request("GET", "/v1/ready").status == 200, 120, "the host is ready")
+    check_equal(second.client().scalar("SELECT count(name) FROM users"), 6_000, "its rows")
 
 
 def test_positions_cover_ddl(workspace: Workspace) -> None:

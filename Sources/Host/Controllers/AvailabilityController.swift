@@ -164,7 +164,8 @@ package final class AvailabilityController: Controller {
         if readiness.needsClock {
             let facts = ReadinessTracker.Facts(
                 isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
-                awaitsSchema: context.awaitsSchema, withholdsRows: context.node.withheldWrites(at: now) != nil,
+                awaitsSchema: context.awaitsSchema,
+                withholdsRows: context.node.withheldWrites(at: now) != nil || isSchemaShared && context.node.refetchesOverflow,
                 isSchemaChangeLost: isSchemaShared && Self.defersOnlyAfterLosses(context.node))
             mustPrepare = readiness.advance(to: now, facts)
             announceReadiness(in: context)

@@ -27,6 +27,9 @@ extension Node {
         return count == 0 ? nil : (count, since)
     }
 
+    /// See `Sync.refetchesOverflow`.
+    package var refetchesOverflow: Bool { sync.refetchesOverflow(ledger) }
+
     /// The withheld versions, including the empty ones.
     package var withheldVersions: VersionSets { sync.refusals.withheld.all }
 

@@ -17,12 +17,7 @@ extension Sync {
     /// The store has answered for a group. What it has neither stored nor refused, it has left out because the group was not whole.
     mutating func storeAnswered(group batch: ApplyQueue.Batch, refusing chunks: [RefusedChunk], now: Instant, ledger: VersionLedger) {
         if !refusals.isEmpty { refusals.prune(ledger) }
-        // The group has brought what the deferred versions waited for, so those that exceeded their limit can be fetched now.
-        if refusals.summary(ledger).contains(where: { $0.example.cause == .deferralLimit }),
-            ledger.scattered.allSatisfy({ ledger[$0]?.deferred.isEmpty != false })
-        {
-            caughtUp.forget()
-        }
+        if refetchesOverflow(ledger) { caughtUp.forget() }
         let named = Set(chunks.map(\.id))
         var (withRows, empty) = (VersionSets(), VersionSets())
         for id in batch.chunks where !named.contains(id) && !ledger.contains(id) {
@@ -38,6 +33,12 @@ extension Sync {
                 caughtUp.forget()
             }
         }
+    }
+
+    /// Versions were refused because too many were deferred. None is deferred any longer, so they are about to be fetched again.
+    func refetchesOverflow(_ ledger: VersionLedger) -> Bool {
+        refusals.summary(ledger).contains { $0.example.cause == .deferralLimit }
+            && ledger.scattered.allSatisfy { ledger[$0]?.deferred.isEmpty != false }
     }
 
     /// Once a server has sent its state, decides how the session treats refused and withheld versions.

@@ -45,7 +45,6 @@ extension Store {
     {
         let (chunks, empties) = (group.chunks, group.empties)
         var (isPostponed, isFoundByRows) = (false, false)
-        let wasFull = backlog.isFullForSharedSchema
         let result = try batch.write(self) { batch throws(StoreError) in
             context.stopCapturing()
             let before = connection.writtenRows
@@ -69,9 +68,7 @@ extension Store {
                 if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
                 try batch.waiveOverdue(requiredBy: &group, deferredMerger)
             }
-            let mayLackVersions = !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty
-            // The versions that could not be deferred may need the group's migration, so it cannot wait for them.
-            if mayLackVersions, !(wasFull && batch.advancesMigration(with: chunks)) { try batch.checkWhole(group, without: excluded) }
+            if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit

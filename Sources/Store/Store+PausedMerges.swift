@@ -13,17 +13,15 @@ extension Store {
     /// Like `apply`, but it merges the control tables first, in their own transactions. A pause then applies to the other chunks, and no
     /// other chunk can hold up a cluster record.
     func applyBesidePauses(_ group: VersionGroup) throws(StoreError) -> StoreReply {
-        let chunks = group.chunks
+        let (chunks, isShared) = (group.chunks, catalog.isShared)
         var refusals: [RefusedChunk] = []
         func merge(_ part: VersionGroup) throws(StoreError) {
             guard case .applied(let changes, let refused) = try apply(part, without: refusals) else { return }
             replica.pauses.unreported += changes
             refusals += refused
         }
-        // A drop must not overtake the copy that precedes it in its group.
-        let drops = Set(chunks.filter { $0.ties != .none && catalog.isShared && $0.discardsData }.map(\.id))
         for table in ControlTable.allCases {
-            let own = chunks.filter { $0.controlTable == table && !ledger.contains($0.id) && !drops.contains($0.id) }
+            let own = chunks.filter { $0.controlTable == table && !ledger.contains($0.id) && !$0.staysInGroup(isShared) }
             guard !own.isEmpty else { continue }
             try SchemaEditor(replica).create(table, self)
             if table == .clusterRecords { replica.clusterRecordRevision += 1 }
@@ -32,7 +30,7 @@ extension Store {
         }
         try replica.readPauses()
         var rest: [Chunk] = []
-        for var chunk in chunks where chunk.controlTable == nil || drops.contains(chunk.id) {
+        for var chunk in chunks where chunk.controlTable == nil || chunk.staysInGroup(isShared) {
             if PauseMark.remove(from: &chunk), !ledger.contains(chunk.id), replica.pauses.heldTables(of: chunk).isEmpty {
                 let reason = "its sender has paused one of its tables, and this node has not yet; sync will fetch it later"
                 refusals.append(RefusedChunk(id: chunk.id, reason: reason, cause: .unknownPause))
@@ -96,4 +94,9 @@ extension Store {
         try? replica.readPauses()
         return changes
     }
+}
+
+extension Chunk {
+    /// A drop must not overtake the copy that precedes it in its catch-up group.
+    fileprivate func staysInGroup(_ isSchemaShared: Bool) -> Bool { isSchemaShared && ties != .none && discardsData }
 }

@@ -18,6 +18,8 @@ struct BatchSchemaChanges {
     var written = BytewiseSet()
     /// The batch also has the rows of other versions.
     var hasOtherRows = false
+    /// `MergeBacklog.isFullForSharedSchema` before the batch.
+    var wasBacklogFull = false
     /// The declarations before the batch; nil as long as it has not met any.
     var original: SchemaDeclarations?
     /// The batch changes declarations.
@@ -64,6 +66,7 @@ extension ApplyBatch {
     /// - Parameter deferred: the deferred versions that the batch will retry.
     mutating func prepareSchema(for chunks: [Chunk], deferred: [DeferredPosition] = []) throws(StoreError) {
         guard replica.shared.isActive else { return }
+        schema.wasBacklogFull = backlog.isFullForSharedSchema
         var versions = deferred.map { (name: ActorVersion(replica.sites.actors[$0.site], $0.version), pieces: [Chunk]()) }
         if chunks.contains(where: { !$0.id.isComplete || ChunkHeader.beginsWithRecords($0.body) }) {
             let arrived = VersionGroup(chunks: chunks, empties: []).chunksByVersion.map {

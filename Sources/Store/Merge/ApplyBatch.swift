@@ -149,6 +149,8 @@ struct ApplyBatch {
 
     /// Throws, which rolls the transaction back, when the group must not be committed without the versions that are not applied.
     mutating func checkWhole(_ group: VersionGroup, without excluded: [RefusedChunk]) throws(StoreError) {
+        // The versions that could not be deferred may need the group's migration, so it cannot wait for them.
+        if schema.wasBacklogFull, advancesMigration(with: group.chunks) { return }
         guard !group.isWhole(in: replica.ledger, despite: refused + excluded, thin: thin) else { return }
         throw abort("a version that is not applied may have overwritten other versions of the group", retry: .withIndependentChunks)
     }

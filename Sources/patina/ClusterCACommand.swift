@@ -37,6 +37,12 @@ struct CAStatus: ParsableCommand {
                 Output.line("\(certificate.field("setting")): \(certificate.field("file"))")
                 Output.line("    root \(certificate.keyText("root")), expires \(certificate.dateText("expires")), \(renewal)")
             }
+            for host in status.list("absent") {
+                let actor = host["actor"] == .null ? "not started yet" : host.keyText("actor")
+                Output.line("absent host \(host.field("host")) (\(actor)), admitted until \(host.dateText("expires"))")
+            }
+            let unlisted = Int(status["absent_count"]?.integer ?? 0) - status.list("absent").count
+            if unlisted > 0 { Output.line("absent hosts that are not listed: \(unlisted)") }
             if let rotation = status["rotation"], !rotation.isNull {
                 Output.line("a rotation to the root \(rotation.keyText("root")) is under way, started on \(rotation.field("host"))")
                 for host in rotation.list("waiting") { Output.line("    waiting for \(host.field("host")) (\(host.field("reason")))") }
@@ -124,6 +130,9 @@ struct CARotate: ParsableCommand {
     @Flag(help: "Take over from an unfinished rotation whose host or new key is lost.")
     var force = false
 
+    @Flag(help: "Make the hosts that miss the rotation join again. Use it if a root's or a signer's key was stolen.")
+    var lockOutAbsent = false
+
     @Option(help: ArgumentHelp("How long each step waits for hosts.", valueName: "seconds"))
     var timeout = 600
 
@@ -135,6 +144,7 @@ struct CARotate: ParsableCommand {
         let answer = try await global.withCA { client in
             var rotation = CARotation(client, try global.configuration(), keyFile: try root.file(global))
             (rotation.isForced, rotation.onlyPrepares, rotation.timeout) = (force, prepare, .seconds(timeout))
+            rotation.locksOutAbsent = lockOutAbsent
             rotation.report = { Output.error($0) }
             return try await rotation.run()
         }

@@ -25,7 +25,7 @@ struct ClusterRemove: ParsableCommand {
     @Argument(help: ArgumentHelp("The host's name, gossip address or actor ID.", valueName: "name"))
     var name: String
 
-    @Flag(help: "Remove the host even if it is alive. Writes that it has not sent yet are lost.")
+    @Flag(help: "Remove the host even if it is alive or the last signer. Writes that it has not sent yet are lost.")
     var force = false
 
     @Option(name: .customLong("cert"), help: ArgumentHelp("Also revoke the key of this certificate. Repeatable.", valueName: "file"))

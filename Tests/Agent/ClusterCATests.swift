@@ -19,12 +19,12 @@ private struct TestCA {
     let member: CAKey
     let grant: CAStatement
 
-    init(generation: Int = 0, lifetime: String = "100s") throws {
-        root = try CAKey.makeRoot(generation: generation, now: Self.now)
+    init(generation: Int = 0, lifetime: String = "100s", now: Int = Self.now) throws {
+        root = try CAKey.makeRoot(generation: generation, now: now)
         let (key, own) = (try Certificates.makeKey(), try Certificates.makeKey())
-        signer = CAKey(certificate: try root.issueIntermediate(for: key.publicKey, now: Self.now), key: key.pem)
+        signer = CAKey(certificate: try root.issueIntermediate(for: key.publicKey, now: now), key: key.pem)
         member = CAKey(
-            certificate: try signer.issueMember(for: own.publicKey, hosts: ["10.0.0.1", "db.example"], now: Self.now, end: Self.now + 100),
+            certificate: try signer.issueMember(for: own.publicKey, hosts: ["10.0.0.1", "db.example"], now: now, end: now + 100),
             key: own.pem)
         let content = SignerGrant(
             certificate: signer.certificate, host: "ash", address: Self.address, hostKey: member.certificate.key,
@@ -231,6 +231,61 @@ struct ClusterCATests {
         #expect([signer, earlier].grants(of: signer, among: [grant]) == [grant])
         #expect([signer, earlier].grants(of: earlier, among: [grant]).isEmpty)
         #expect([KnownHost]().grants(of: earlier, among: [grant]) == [grant])
+    }
+
+    @Test("a host with a signer's name and address is that signer only if it has one of its keys")
+    func signerIdentity() throws {
+        let grant = try #require(try TestCA().grant.grant)
+        var host = KnownHost(actor: ActorID(high: 0, low: 1), address: grant.address, name: grant.host)
+        #expect([host].holding(grant).isEmpty && [host].addresses(ofAbsent: [grant]) == [grant.address])
+        host.provenSigners = [grant.certificate.key]
+        #expect([host].holding(grant) == [host] && [host].addresses(ofAbsent: [grant]).isEmpty)
+    }
+
+    @Test("a retired root counts only for the keys that the current root has exempted")
+    func exemptions() throws {
+        let (old, new, none) = (try TestCA(), try TestCA(generation: 1), RevocationList())
+        let ca = old.host([try new.announcement(by: old.root), new.grant, try new.completion(of: old)])
+        let (root, key) = (old.root.certificate, old.member.certificate.key)
+        let parts = RotationExemption.parts(roots: [root.key], keys: Array(repeating: root.key, count: RotationExemption.keyLimit) + [key])
+        func signed(by author: CAKey) throws -> [CAStatement] { try parts.map { try CAStatement(.exemption($0), by: author) } }
+        #expect(Set(try signed(by: new.root).map(\.record.key)).count == 2)
+        #expect(ca.exemptRoots(for: key, by: try signed(by: new.root)) == [root.key])
+        #expect(ca.exemptRoots(for: new.member.certificate.key, by: try signed(by: new.root)).isEmpty)
+        for author in [old.root, new.signer, CAKey(certificate: new.root.certificate, key: old.root.key)] {
+            #expect(ca.exemptRoots(for: key, by: try signed(by: author)).isEmpty)
+        }
+        #expect(try ca.renewable(old.chain, none, retired: [root]).root == root)
+        #expect(throws: CAError.self) { try ca.renewable(old.chain, none) }
+        #expect(throws: CAError.self) { try ca.renewable(old.chain, revoking(old.member), retired: [root]) }
+    }
+
+    @Test("a host follows as many rotations as an exemption covers, but no abandoned one and none from a revoked signer")
+    func missedRotations() throws {
+        let all = try (0...RotationExemption.rootLimit).map { try TestCA(generation: $0) }
+        let (first, last, roots) = (all[0], all[all.count - 1], all.map(\.root.certificate))
+        let steps = [(first, try TestCA(generation: 1))] + Array(zip(all, all.dropFirst()))
+        let proofs = try steps.compactMap { RotationProof(try $1.announcement(by: $0.signer), roots: roots) }
+        let completion = try last.completion(of: first)
+        let history = RotationProof.leading(to: [last.root.certificate.key], among: proofs).map(\.statement) + [last.grant, completion]
+        var ca = first.host()
+        ca.follow(history, revoking(first.signer), now: now)
+        #expect(ca == first.host())
+        ca.follow(history, RevocationList(), now: now)
+        #expect(ca.roots == roots && ca.grants == [first.grant, last.grant])
+        #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured) == ca)
+        ca.learn([completion], RevocationList(), now: now, confirmed: [completion])
+        #expect(ca.roots == [last.root.certificate])
+    }
+
+    @Test("a root that is not valid yet makes no certificate due, and its certificates may move back to the old root")
+    func earlyRoot() throws {
+        let (old, early) = (try TestCA(), try TestCA(generation: 1, now: now + 10_800))
+        let ca = old.host([try early.announcement(by: old.root), early.grant])
+        let paths = [old, early].compactMap { CertificatePath($0.chain, roots: ca.roots) }
+        let due = try #require(RenewalSchedule.dueTime(of: paths[0], ca, RevocationList(), now: now))
+        #expect(due > now)
+        #expect(paths[1].canMove(to: old.root.certificate, at: now) && !paths[1].canMove(to: old.root.certificate, at: now + 10_800))
     }
 
     @Test("a renewed certificate is used until the operator installs a newer one or another key")

@@ -23,6 +23,9 @@ let joinTargets = [
             precondition(grant.settings.allSatisfy { !$0.value.utf8.contains(10) }, "a setting would add a line")
         }
         _ = RotationProof(bytes: bytes)
+        if let entry = try? Admission(bytes: bytes[...]) {
+            precondition(Admission(entry.record) == entry, "an admission changes when it is written")
+        }
         _ = try? JoinTokenRecord(ClusterRecord(kind: .joinToken, key: "", value: bytes))
     }
 ]

@@ -7,6 +7,7 @@ import argparse
 import concurrent.futures
 import http.client
 import json
+import random
 import shutil
 import signal
 import subprocess
@@ -198,6 +199,26 @@ def autoscale(workspace, hosts, token):
         check(status.returncode != 4, f"a killed ephemeral host raises an alarm\n{status.stdout}")
 
 
+def switch_off(hosts, signer):
+    """The whole cluster is off until every certificate has expired. The signer starts first, last, and at a random place."""
+    others = [host for host in hosts if host is not signer]
+    for place in (0, len(others), random.randrange(1, len(others))):
+        random.shuffle(others)
+        for host in others:
+            host.terminate(60)
+            # With real lifetimes, a host is forgotten long before its certificate expires.
+            forget = ("cluster", "forget", host.name)
+            wait_until(lambda forget=forget: signer.cli(*forget, expect=None).returncode == 0, 60, f"{host.name} is forgotten", 0.5)
+        signer.terminate(60)
+        time.sleep(LIFETIME + 1)
+        order = random.sample(others, len(others))
+        order.insert(place, signer)
+        step(f"all certificates have expired; stopped {[host.name for host in others]}, starting {[host.name for host in order]}")
+        for host in order:
+            host.start()
+        settle(hosts, 180)
+
+
 def year(workspace, previous):
     hosts = ash, birch, cedar, dogwood, elm = [WritingAgent(workspace, name) for name in ("ash", "birch", "cedar", "dogwood", "elm")]
     set_up_and_upgrade(hosts, previous) if previous else set_up(hosts)
@@ -237,6 +258,7 @@ def year(workspace, previous):
     autoscale(workspace, hosts, ephemeral_token)
     step(f"{EPHEMERAL_HOSTS} ephemeral hosts joined and were killed")
     settle(hosts, 400)
+    switch_off(hosts, birch)
 
     for host in hosts:
         host.is_retired = True

@@ -15,23 +15,27 @@ extension AdminService {
             // Connections show only the intermediate CAs that are in use. A removed host may have advertised the key of any other.
             status.register.caKeys.formUnion(ca?.view.ca.grants.compactMap { $0.grant?.certificate.key } ?? [])
             guard case .remove(let request) = order else { return [.json(Self.list(removals, status.register)), .success] }
+            let admissions = try await ca?.admissions()
+            let admitted = admissions?.register.entries ?? []
             let plan: RemovalPlan
-            do throws(RemovalPlan.Refusal) { plan = try RemovalPlan(request, status: status, removals: removals) } catch {
+            do throws(RemovalPlan.Refusal) { plan = try RemovalPlan(request, status: status, removals: removals, admitted: admitted) } catch
+            {
                 return [.failure(error.text, code: error.code)]
             }
             if node.wasRemoved, plan.host?.removal == nil { return [.hostWasRemoved] }
-            return [.json(try await remove(plan, request, status)), .success]
+            let signer = signerRevocations(of: plan.host, admissions)
+            if let objection = signer.objection, !request.isForced { return [.failure(objection, code: .badRequest)] }
+            return [.json(try await remove(plan, request, status, signer: signer.changes)), .success]
         }
     }
 
-    private func remove(_ plan: RemovalPlan, _ request: HostRemovalRequest, _ status: TelemetrySnapshot) async throws(StoreError)
-        -> JSONValue
-    {
+    private func remove(
+        _ plan: RemovalPlan, _ request: HostRemovalRequest, _ status: TelemetrySnapshot, signer: [ClusterRecordChange]
+    ) async throws(StoreError) -> JSONValue {
         let known = RevocationList(try await backend.clusterRecords(of: .revocation))
         var changes = plan.revoked.filter { !known.contains($0) }.flatMap { Revocation(key: $0).records }.map(ClusterRecordChange.put)
         var wasSigner = false
         if let host = plan.host, host.removal == nil || !changes.isEmpty {
-            let signer = signerRevocations(of: host, status)
             wasSigner = !signer.isEmpty
             let removal = HostRemoval(
                 actor: host.actor, name: host.name ?? "", scope: .permanent, keys: plan.revoked, author: backend.actor,
@@ -67,11 +71,14 @@ extension AdminService {
         return change.document(fields)
     }
 
-    /// The changes that revoke the host's intermediate CA, if it is a signer.
-    private func signerRevocations(of host: RemovalPlan.Candidate, _ status: TelemetrySnapshot) -> [ClusterRecordChange] {
-        guard let ca, let address = host.address else { return [] }
+    /// The changes that revoke the host's intermediate CA, if it is a signer, and why they need `--force`.
+    private func signerRevocations(
+        of host: RemovalPlan.Candidate?, _ admissions: CertificateService.Admissions?
+    ) -> (changes: [ClusterRecordChange], objection: String?) {
+        guard let ca, let admissions, let host, let address = host.address else { return ([], nil) }
         let removed = KnownHost(actor: host.actor, address: address, name: host.name, keys: host.keys, isPresent: host.isPresent)
-        return ca.revocations(removing: removed, among: [KnownHost](status))
+        let grants = admissions.members.grants(of: removed, among: ca.view.ca.signers(ca.revocations, now: admissions.now).map(\.grant))
+        return ca.revocations(of: grants, name: host.label, removing: host.actor, admissions)
     }
 
     /// The permanent removals, oldest first. Of several removals of one host, the earliest is listed, with the keys of all.

@@ -74,10 +74,12 @@ package struct CAClient: Sendable {
         "\(Files.parent(of: try CertificateStore.required(configuration).caFile) ?? "")/\(Certificates.caKeyFile)"
     }
 
-    func grant(_ host: String?, by root: CAKey, lifetime: CertificateLifetime) async throws -> JSONValue {
+    /// - Parameter hostKey: the key that the host must have; nil for any that it advertises.
+    func grant(_ host: String?, hostKey: JSONValue? = nil, by root: CAKey, lifetime: CertificateLifetime) async throws -> JSONValue {
         try root.checkSigners(now: Int(unixMilliseconds() / 1_000))
         let rootID = JSONValue.string("\(root.certificate.key)")
-        let answer = try await CARequest.signerKey.send(.members(("host", host.map { .string($0) } ?? .null), ("root", rootID)), to: admin)
+        let request = JSONValue.members(("host", host.map { .string($0) } ?? .null), ("root", rootID), ("host_key", hostKey ?? .null))
+        let answer = try await CARequest.signerKey.send(request, to: admin)
         guard let publicKey = answer["public_key"]?.binary, let name = answer["host"]?.string, let hostKey = answer["host_key"]?.keyID,
             let address = answer["address"]?.string.flatMap({ Address($0) }), let sequence = answer["sequence"]?.integer
         else { throw CAError("the host sent no valid key") }

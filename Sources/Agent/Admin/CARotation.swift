@@ -17,6 +17,8 @@ package struct CARotation: Sendable {
     package var isForced = false
     /// Stop when all hosts trust the new root.
     package var onlyPrepares = false
+    /// Do not let the hosts that miss the rotation renew their certificates afterwards.
+    package var locksOutAbsent = false
     /// How long one step may wait for hosts.
     package var timeout = Duration.seconds(600)
     /// Receives lines of progress.
@@ -36,6 +38,7 @@ package struct CARotation: Sendable {
             unlink(keyFile + ".lock")
             close(lock)
         }
+        reportAbsentHosts(status)
         let root = try await begin(try await CARequest.status.send(to: client.admin))
         let id = root.certificate.key
         if status["completed"]?.keyID != id {
@@ -48,15 +51,46 @@ package struct CARotation: Sendable {
             try await wait("the signers", root) { try await reissueSigners(root) }
             report("3/4 renewing the certificates of all hosts")
             try await wait(for: .renew, root)
+            try await exemptAdmittedKeys(root)
+        } else if locksOutAbsent {
+            try await exemptAdmittedKeys(root)
         }
         report("4/4 retiring the old root")
         let latest = try await CARequest.status.send(to: client.admin)
-        let managed = (latest["roots"]?.array ?? []).filter { $0["managed"] == .boolean(true) }.compactMap { $0["key"]?.keyID }
+        let managed = Self.managedRoots(latest)
         // The roots that are retired already are listed too, in case an earlier run stopped before it had told the other hosts.
         let retired = (latest["retired"]?.array ?? []).suffix(ClusterCA.Limits.roots).compactMap(\.keyID)
         try await client.publish(CAStatement(.completion(retiring: (managed + retired).filter { $0 != id }), by: root))
         try await wait(for: .retire, root)
         return result(root, isComplete: true, written: try finish(root))
+    }
+
+    private static func managedRoots(_ status: JSONValue) -> [PublicKeyID] {
+        (status["roots"]?.array ?? []).filter { $0["managed"] == .boolean(true) }.compactMap { $0["key"]?.keyID }
+    }
+
+    private func reportAbsentHosts(_ status: JSONValue) {
+        for signer in status["signers"]?.array ?? [] where signer["state"] != .string("alive") {
+            let name = VisibleText.escaped(signer["host"]?.string ?? "")
+            report("the signer \(name) is absent, and needs `patina ca add-signer` again if it misses the rotation")
+        }
+        let names = (status["absent"]?.array ?? []).prefix(Self.namedHostLimit).compactMap { $0["host"]?.string }
+        guard let count = status["absent_count"]?.integer, count > 0 else { return }
+        let list = VisibleText.escaped(names.joined(separator: ", ")) + (count > names.count ? " and \(Int(count) - names.count) more" : "")
+        report("absent hosts, which \(locksOutAbsent ? "must join again" : "stay admitted") if they miss the rotation: \(list)")
+    }
+
+    /// Present hosts are exempt too, because one may be rolled back to a snapshot with its old certificate.
+    private func exemptAdmittedKeys(_ root: CAKey) async throws {
+        let (status, id) = (try await CARequest.status.send(to: client.admin), root.certificate.key)
+        guard status["absent"] != nil else { return report("warning: the agent runs an older release, so absent hosts must join again") }
+        let admitted = try await CARequest.admitted.send(to: client.admin)
+        let roots = (admitted["roots"]?.array ?? []).compactMap(\.keyID) + Self.managedRoots(status).filter { $0 != id }
+        let keys = locksOutAbsent ? [] : (admitted["keys"]?.array ?? []).compactMap(\.keyID)
+        let statements = try RotationExemption.parts(roots: roots, keys: keys).map {
+            try JSONValue(binary: CAStatement(.exemption($0), by: root).bytes)
+        }
+        _ = try await CARequest.exempt.send(.members(("root", .string("\(id)")), ("statements", .array(statements))), to: client.admin)
     }
 
     private func result(_ root: CAKey, isComplete: Bool, written: [String]) -> JSONValue {
@@ -101,6 +135,10 @@ package struct CARotation: Sendable {
                 "a rotation from \(other["host"]?.string ?? "another host") is unfinished: run `patina ca rotate` there to resume it, or "
                     + "pass --force here if that host or its new key is lost")
         }
+        if let early = pending?.certificate, time(nil) < early.start {
+            report("replacing the new root \(early.key.short), which was made while the clock was ahead")
+            pending = nil
+        }
         let old = Files.exists(keyFile) ? try CAKey.read(keyFile, for: roots) : nil
         guard old != nil || status["is_signer"] == .boolean(true) else {
             if let pending, roots.contains(pending.certificate) { return pending }
@@ -136,7 +174,9 @@ package struct CARotation: Sendable {
         var waiting: [String] = []
         for signer in signers {
             guard let actor = signer["actor"]?.string, done.insert(actor).inserted else { continue }
-            do { _ = try await client.grant(actor, by: root, lifetime: status.lifetime) } catch let error as CAError {
+            do { _ = try await client.grant(actor, hostKey: signer["host_key"], by: root, lifetime: status.lifetime) } catch let error
+                as CAError
+            {
                 waiting.append("\(signer["host"]?.string ?? actor) (\(error))")
             }
         }
@@ -177,8 +217,9 @@ package struct CARotation: Sendable {
             let more = waiting.count > Self.namedHostLimit ? " and \(waiting.count - Self.namedHostLimit) more" : ""
             let list = waiting.prefix(Self.namedHostLimit).joined(separator: ", ") + more
             guard Instant.now < deadline else {
+                let command = "patina ca rotate" + (locksOutAbsent ? " --lock-out-absent" : "")
                 throw CAError(
-                    "timed out waiting for \(subject): \(list). The cluster keeps working; run `patina ca rotate` again to resume")
+                    "timed out waiting for \(subject): \(list). The cluster keeps working; run `\(command)` again to resume")
             }
             if list != shown { report("    waiting for \(list)") }
             shown = list

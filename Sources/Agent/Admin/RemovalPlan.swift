@@ -64,9 +64,11 @@ struct RemovalPlan {
     /// The keys that stay valid, each with the other hosts that use it.
     private(set) var spared: [(key: PublicKeyID, users: [String])] = []
 
-    /// - Parameter status: with the sections `hosts` and `register`.
-    init(_ request: HostRemovalRequest, status: TelemetrySnapshot, removals: [HostRemoval]) throws(Refusal) {
-        let candidates = Self.candidates(status, removals)
+    /// - Parameters:
+    ///   - status: with the sections `hosts` and `register`.
+    ///   - admitted: the admission register, which also has hosts that this node never met.
+    init(_ request: HostRemovalRequest, status: TelemetrySnapshot, removals: [HostRemoval], admitted: [Admission] = []) throws(Refusal) {
+        let candidates = Self.candidates(status, removals, admitted)
         let host = try Self.choose(request, among: candidates)
         self.host = host
         if let host, !request.isForced, host.actor == status.actor {
@@ -88,13 +90,21 @@ struct RemovalPlan {
         }
     }
 
-    private static func candidates(_ status: TelemetrySnapshot, _ removals: [HostRemoval]) -> [Candidate] {
+    private static func candidates(_ status: TelemetrySnapshot, _ removals: [HostRemoval], _ admitted: [Admission]) -> [Candidate] {
         // A writer that this node never met can still be removed by its actor ID.
         var all = Dictionary(status.progress.map { ($0.actor, Candidate(actor: $0.actor)) }) { first, _ in first }
         for host in status.register.hosts {
             all[host.record.actor] = Candidate(
                 actor: host.record.actor, name: host.name, address: host.record.address, keys: host.keys, keysInUse: host.keysInUse,
                 provenKeys: host.advertisedKeys.filter(host.observedKeys.contains), metAt: host.metAt)
+        }
+        for entry in admitted {
+            guard let member = entry.member else { continue }
+            var host = all[member.actor] ?? Candidate(actor: member.actor)
+            if host.name == nil, !entry.name.isEmpty { host.name = entry.name }
+            if host.keysInUse.isEmpty { host.keysInUse = entry.keys }
+            (host.address, host.keys) = (host.address ?? member.address, host.keys + entry.keys.filter { !host.keys.contains($0) })
+            all[member.actor] = host
         }
         for removal in removals.sorted(by: { $0.time > $1.time }) {
             var host = all[removal.actor] ?? Candidate(actor: removal.actor)

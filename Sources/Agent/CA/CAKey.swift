@@ -74,7 +74,7 @@ struct CAKey: Hashable, Sendable {
     /// Issues a certificate that a member can use as both server and client.
     func issueMember(for publicKey: [UInt8], hosts: [String], now: time_t, end: time_t) throws -> DERCertificate {
         let names = try Certificates.names(of: hosts.filter { $0 != MemberCertificate.name } + [MemberCertificate.name])
-        let made = try Self.make("r.u.local", for: publicKey, now: now, end: try limited(end, now: now))
+        let made = try Self.make(Certificates.memberName(for: publicKey), for: publicKey, now: now, end: try limited(end, now: now))
         try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))
         try made.setUsage(GNUTLS_KEY_DIGITAL_SIGNATURE)
         for purpose in [GNUTLS_KP_TLS_WWW_SERVER, GNUTLS_KP_TLS_WWW_CLIENT] {
@@ -87,8 +87,12 @@ struct CAKey: Hashable, Sendable {
     /// Issues a certificate with the key, names and purposes of another.
     func renew(_ leaf: DERCertificate, now: time_t, end: time_t) throws -> DERCertificate {
         let old = try X509Certificate(pem: leaf.pem)
-        let name = old.commonName
-        let made = try Self.make(name.isEmpty ? "r.u.local" : name, for: leaf.publicKey, now: now, end: try limited(end, now: now))
+        var name = old.commonName.isEmpty ? Certificates.sharedName : old.commonName
+        // In a certificate without a DNS name, clients and name constraints may treat the common name as one.
+        if name == Certificates.sharedName, old.alternativeNames.contains(where: { $0.description == MemberCertificate.name }) {
+            name = Certificates.memberName(for: leaf.publicKey)
+        }
+        let made = try Self.make(name, for: leaf.publicKey, now: now, end: try limited(end, now: now))
         try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))
         for oid in Self.keptExtensions {
             guard let (bytes, isCritical) = old.extensionValue(oid) else { continue }

@@ -14,6 +14,8 @@ struct CAStatement: Hashable, Sendable {
         case newRoot(DERCertificate, host: String)
         /// The rotation to the signing root is complete: hosts are to stop trusting these roots.
         case completion(retiring: [PublicKeyID])
+        /// Signers are to renew some certificates of the roots that the signing root retires. Older releases skip this statement.
+        case exemption(RotationExemption)
     }
 
     static let byteLimit = 16 * 1_024
@@ -49,6 +51,10 @@ struct CAStatement: Hashable, Sendable {
             writer.write(UInt8(3))
             writer.writeVarint(UInt64(roots.count))
             for root in roots { writer.write(contentsOf: root.bytes) }
+        case .exemption(let exemption):
+            writer.write(UInt8(4))
+            writer.write(exemption.part)
+            for keys in [exemption.roots, exemption.keys] { writer.writeBytes(keys.flatMap(\.bytes)) }
         }
         var whole = ByteWriter()
         whole.writeBytes(writer.bytes)
@@ -82,6 +88,9 @@ struct CAStatement: Hashable, Sendable {
             var roots: [PublicKeyID] = []
             for _ in 0..<(try reader.readCount(limit: 256, of: "roots")) { roots.append(try reader.readKeyID()) }
             content = .completion(retiring: roots)
+        case 4:
+            let (part, roots, keys) = (try reader.readUInt16(), try reader.readBytes(), try reader.readBytes())
+            content = .exemption(RotationExemption(part: part, roots: PublicKeyID.list(roots), keys: PublicKeyID.list(keys)))
         default: throw MalformedInput("a statement has an unknown kind")
         }
     }
@@ -90,6 +99,7 @@ struct CAStatement: Hashable, Sendable {
     var isAuthentic: Bool { (try? X509PublicKey(der: author.publicKey))?.verifies(signature, of: Self.context + signed) == true }
 
     var grant: SignerGrant? { if case .signer(let grant) = content { grant } else { nil } }
+    var exemption: RotationExemption? { if case .exemption(let exemption) = content { exemption } else { nil } }
 
     /// The root that the statement is about.
     var root: PublicKeyID { if case .newRoot(let root, _) = content { root.key } else { author.key } }
@@ -100,6 +110,7 @@ struct CAStatement: Hashable, Sendable {
             case .signer(let grant): "signer/\(grant.certificate.key)"
             case .newRoot: "root/\(root)"
             case .completion: "completion/\(root)"
+            case .exemption(let exemption): "exemption/\(root)/\(exemption.part)"
             }
         return ClusterRecord(kind: .ca, key: key, value: bytes)
     }

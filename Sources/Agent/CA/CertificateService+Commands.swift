@@ -17,13 +17,17 @@ enum CARequest: String, Sendable {
     case announce = "Announce"
     case progress = "Progress"
     case removeSigner = "RemoveSigner"
+    /// Lists the admitted keys, and the retired roots that still count for them.
+    case admitted = "Admitted"
+    /// Replaces the `RotationExemption` statements of a root.
+    case exempt = "Exempt"
 }
 
 extension CertificateService {
     /// The hosts that one `progress` request asks, and how many of them at once.
     private static let (pollLimit, pollWidth) = (128, 16)
-    /// The most hosts that an error names.
-    private static let namedHostLimit = 10
+    /// The most absent hosts that `status` lists.
+    private static let absentHostLimit = 256
     private static let confirmationTimeout = Duration.seconds(3)
 
     func answer(_ request: CARequest, _ arguments: JSONValue) async throws -> JSONValue {
@@ -31,16 +35,18 @@ extension CertificateService {
         case .status:
             // `patina ca install` may have just updated them.
             if outdatedFiles(view) != nil { try await change { [self] in refresh() } }
-            return await status()
+            return try await status()
         case .check:
             try await ClusterChange.requireClusterRecords(at: node)
-            return await status()
+            return try await status()
         case .signerKey: return try await signerKey(arguments)
         case .publish: return try await publish(CAStatement(bytes: arguments["statement"]?.binary ?? []))
         case .announce:
             guard let root = arguments["root"]?.certificates.first else { throw CAError("Announce needs a root") }
             // Every host trusts the oldest root.
-            guard let own = ownSigners.last else { throw CAError("this host is not a signer") }
+            guard let own = ownSigners.last(where: { $0.signer.isValid(at: time(nil)) }) ?? ownSigners.last else {
+                throw CAError("this host is not a signer")
+            }
             return try await publish(CAStatement(.newRoot(root, host: arguments["host"]?.string ?? ""), by: own.key))
         case .progress:
             guard let root = arguments["root"]?.keyID, let step = arguments["step"]?.string.flatMap(RotationProgress.Step.init) else {
@@ -48,11 +54,23 @@ extension CertificateService {
             }
             return await progress(of: root, step)
         case .removeSigner: return try await removeSigner(arguments["host"]?.string ?? "", isForced: arguments["force"] == .boolean(true))
+        case .admitted:
+            let keys = try await admissions().keys.sorted()
+            let roots = view.ca.exemptRoots(for: nil, by: state.withLock { $0.statements } ?? [])
+            return .members(("keys", .array(keys.map { .string("\($0)") })), ("roots", .array(roots.map { .string("\($0)") })))
+        case .exempt:
+            let statements = try (arguments["statements"]?.array ?? []).map { try CAStatement(bytes: $0.binary ?? []) }
+            guard let root = arguments["root"]?.keyID, statements.allSatisfy({ $0.exemption != nil && $0.root == root }) else {
+                throw CAError("Exempt needs a root and its exemptions")
+            }
+            return try await replaceExemptions(of: root, by: statements)
         }
     }
 
-    private func status() async -> JSONValue {
-        let (hosts, state, revocations, now) = (await knownHosts(), state.withLock { $0 }, revocations, time(nil))
+    private func status() async throws -> JSONValue {
+        let hosts = await identifySigners()
+        let register = try await admissions().register
+        let (state, revocations, now) = (state.withLock { $0 }, revocations, time(nil))
         let ca = state.view.ca
         func number(_ number: Int?) -> JSONValue { number.map { .integer(Int64($0)) } ?? .null }
         func text(_ value: (some CustomStringConvertible)?) -> JSONValue { value.map { .string("\($0)") } ?? .null }
@@ -64,10 +82,19 @@ extension CertificateService {
         }
         let signers = ca.signers(revocations, now: now).map { signer in
             let host = hosts.holding(signer.grant).first
+            let isProven = host?.provenSigners.contains(signer.grant.certificate.key) == true
             return JSONValue.members(
                 ("host", .string(host?.name ?? signer.grant.host)), ("address", text(host?.address ?? signer.grant.address)),
                 ("actor", text(host?.actor)), ("state", .string(host.map { $0.isPresent ? "alive" : "down" } ?? "gone")),
-                ("key", text(signer.grant.certificate.key)), ("root", text(signer.root.key)), ("expires", number(signer.end)))
+                ("key", text(signer.grant.certificate.key)), ("root", text(signer.root.key)), ("expires", number(signer.end)),
+                ("host_key", text(isProven ? state.signerHostKeys[signer.grant.certificate.key] : signer.grant.hostKey)))
+        }
+        let absent = register.absent(from: hosts, at: now)
+        let listed = absent.prefix(Self.absentHostLimit).map { entry in
+            JSONValue.members(
+                ("host", .string(entry.label)), ("actor", text(entry.member?.actor)), ("address", text(entry.member?.address)),
+                ("keys", .array(entry.keys.map { text($0) })), ("ephemeral", .boolean(entry.isEphemeral)),
+                ("expires", number(entry.expires)))
         }
         let certificates = state.view.certificates.map { certificate in
             let due = certificate.path.flatMap { RenewalSchedule.dueTime(of: $0, ca, revocations, now: now) }
@@ -84,7 +111,8 @@ extension CertificateService {
             ("lifetime_secs", number(ca.lifetime.seconds)), ("roots", .array(roots)), ("signers", .array(signers)),
             ("certificates", .array(certificates)), ("renewals", number(state.renewals)), ("rotation", rotation ?? .null),
             ("completed", text(ca.completed)), ("retired", .array(ca.retired.map { text($0) })),
-            ("problems", .array(symptoms.map { .string($0.text) })), ("outdated_files", text(outdatedFiles(state.view))))
+            ("problems", .array(symptoms.map { .string($0.text) })), ("outdated_files", text(outdatedFiles(state.view))),
+            ("absent", .array(listed)), ("absent_count", number(absent.count)))
     }
 
     // MARK: Signers
@@ -95,10 +123,12 @@ extension CertificateService {
             name.map { [host.name, "\(host.address)", host.address.host, "\(host.actor)"].contains($0) } ?? (host.actor == node.actor)
         }
         let (present, shown) = (named.filter(\.isPresent), name?.prefix(100) ?? "this host")
-        guard let host = present.first else {
+        guard var host = present.first else {
             throw CAError(named.isEmpty ? "there is no member '\(shown)': `patina status` lists them" : "\(shown) is down: start it first")
         }
         guard present.count == 1 else { throw CAError("several members are called '\(shown)': give the address or the actor ID") }
+        // A member can advertise any key, so a signer has to show its own in the handshake.
+        if let key = arguments["host_key"]?.keyID { host.keys = [key] }
         let answer: JSONValue
         do { answer = try await ask(.signerKey, .members(("root", arguments["root"] ?? .null)), of: host) } catch {
             throw CAError("cannot get a key from \(host.label): \(error)")
@@ -109,7 +139,7 @@ extension CertificateService {
     }
 
     private func removeSigner(_ name: String, isForced: Bool) async throws -> JSONValue {
-        let (hosts, all) = (await knownHosts(), view.ca.signers(revocations, now: time(nil)).map(\.grant))
+        let (hosts, all) = (await identifySigners(), view.ca.signers(revocations, now: time(nil)).map(\.grant))
         let grants = all.filter { grant in
             let current = hosts.holding(grant).flatMap { [$0.label, "\($0.address)", $0.address.host, "\($0.actor)"] }
             return (current + [grant.host, "\(grant.address)", grant.address.host, "\(grant.certificate.key)"]).contains(name)
@@ -118,19 +148,11 @@ extension CertificateService {
         guard Set(grants.map { hosts.holding($0).first?.address ?? $0.address }).count == 1 else {
             throw CAError("several signers are called '\(name)': give the key that `patina ca status` shows")
         }
-        guard isForced || all.contains(where: { !grants.contains($0) && !hosts.holding($0).isEmpty }) else {
-            throw CAError("\(name) is the last signer: add another with `patina ca add-signer` first, or pass --force")
-        }
         try await ClusterChange.requireClusterRecords(at: node)
-        let holders = grants.flatMap(hosts.holding)
-        let unknown = hosts.filter { $0.keys.isEmpty && !holders.contains($0) }.prefix(Self.namedHostLimit).map(\.label)
-        guard isForced || unknown.isEmpty else {
-            throw CAError(
-                "the keys of \(unknown.joined(separator: ", ")) are not known here, so their certificates may be revoked too: start or "
-                    + "remove those hosts, or pass --force")
-        }
+        let (changes, objection) = revocations(of: grants, name: name, removing: nil, try await admissions())
+        if let objection, !isForced { throw CAError(objection) }
         let revoked = keys(revokedWith: grants)
-        return try await ClusterChange.write(hosts.revocations(of: revoked), at: node, wait: Self.confirmationTimeout)
+        return try await ClusterChange.write(changes, at: node, wait: Self.confirmationTimeout)
             .document([("host", .string(name)), ("revoked", .array(revoked.map { .string("\($0)") }))])
     }
 
@@ -157,15 +179,23 @@ extension CertificateService {
         return try await ClusterChange.write(changes, at: node, wait: wait).document([])
     }
 
+    private func replaceExemptions(of root: PublicKeyID, by statements: [CAStatement]) async throws -> JSONValue {
+        let records = statements.map(\.record)
+        let earlier = (state.withLock { $0.statements } ?? []).filter { $0.exemption != nil && $0.root == root }.map(\.record.key)
+        let deletions = earlier.filter { key in !records.contains { $0.key == key } }.map { ClusterRecordChange.delete(.ca, key: $0) }
+        return try await ClusterChange.write(deletions + records.map { .put($0) }, at: node, wait: .zero).document([])
+    }
+
     /// Asks the hosts that have not completed the step, and lists those that it still waits for.
     private func progress(of root: PublicKeyID, _ step: RotationProgress.Step) async -> JSONValue {
         let known = state.withLock { $0.progress }.flatMap { $0.root == root && $0.step == step ? $0 : nil }
         var progress = known ?? RotationProgress(root: root, step: step)
-        var rest = progress.waiting(among: await knownHosts()).map(\.host).filter(\.isPresent).shuffled().prefix(Self.pollLimit)
+        let members = await knownHosts()
+        var rest = progress.waiting(among: members).map(\.host).filter(\.isPresent).shuffled().prefix(Self.pollLimit)
         while !rest.isEmpty {
             for (actor, answer) in await ask(.report, .null, ofEach: Array(rest.prefix(Self.pollWidth))) {
                 switch answer.map({ RotationReport($0) }) {
-                case .success(let report?): progress.record(report, of: actor)
+                case .success(let report?): progress.record(report, of: actor, among: members)
                 case .success(nil): progress.record(failure: "its response is invalid", of: actor)
                 case .failure(let error): progress.record(failure: error.description, of: actor)
                 }

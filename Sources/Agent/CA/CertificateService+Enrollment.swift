@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaRuntime
 
-/// The first byte of an enrollment request. Except for `join`, the rest and the response are JSON, and only members are answered.
+/// The first byte of an enrollment request. Except for `join`, the rest and the response are JSON.
 enum EnrollmentKind: UInt8, Sendable {
     case join = 1
     case renew = 2
@@ -15,6 +15,10 @@ enum EnrollmentKind: UInt8, Sendable {
     case introduce = 5
     /// Whether one of these keys is revoked.
     case revoked = 6
+    /// The roots and signers that the holder of a chain may have missed.
+    case history = 7
+    /// The host's key, signed with the key of its intermediate CA.
+    case signerProof = 8
 
     typealias Handler = @Sendable (_ body: [UInt8], EnrollmentRequest) async -> [UInt8]
 
@@ -30,15 +34,17 @@ extension CertificateService {
         if let kind, let handler = state.withLock({ $0.handlers[kind] }) { return await handler(body, request) }
         do {
             guard let kind, let content = try? JSONValue(json: body) else { throw CAError("it does not know this request") }
+            var refusal: String?
             switch request.client {
             case .member: break
-            // A host that was down for long must be able to renew. `renew` requires that it is still a member.
-            case .expired: guard kind == .renew else { throw CAError("the client's certificate has expired") }
+            case .expired: refusal = "the client's certificate has expired"
             case .revoked: throw CAError("the client's certificate is revoked")
-            case .rejected(let reason): throw CAError("it rejects the client's certificate: \(reason)")
+            case .rejected(let reason): refusal = "it rejects the client's certificate: \(reason)"
             // Without mutual TLS, members present no certificate.
-            case .anonymous: guard !store.isMutual else { throw CAError("the request needs a member's certificate") }
+            case .anonymous: if store.isMutual { refusal = "the request needs a member's certificate" }
             }
+            // A host that was away for long has no valid certificate. These two requests check the chain that they carry instead.
+            if let refusal, kind != .renew, kind != .history { throw CAError(refusal) }
             return try await perform(kind, content, from: request.remote).json()
         } catch {
             return JSONValue.members(("error", .string("\(error)"))).json()
@@ -53,6 +59,10 @@ extension CertificateService {
         let timeout = Limits.request(lifetime: view.ca.lifetime.seconds)
         let response = try await node.enroll(kind.request(content.json()), at: address, timeout: timeout)
         guard keys.isEmpty || keys.contains(response.server.key) else { throw CAError("another host answers at \(address)") }
+        return try Self.content(of: response)
+    }
+
+    static func content(of response: EnrollmentResponse) throws(CAError) -> JSONValue {
         guard let answer = try? JSONValue(json: response.bytes) else { throw CAError("its response is invalid") }
         if let error = answer["error"]?.string { throw CAError(String(error.prefix(500))) }
         return answer
@@ -85,17 +95,19 @@ extension CertificateService {
     private func perform(_ kind: EnrollmentKind, _ content: JSONValue, from remote: Address?) async throws -> JSONValue {
         switch kind {
         case .join: throw CAError("it does not accept join requests")
-        case .report: return report.json
+        case .report: return report(among: await knownHosts()).json
+        case .history: return try await history(for: content["chain"]?.certificates ?? [])
+        case .signerProof: return try await proof(ofSigner: content["signer"]?.keyID)
         case .introduce: return try await acceptIntroduction(content)
         case .revoked:
             return .members(("revoked", .boolean((content["keys"]?.array ?? []).compactMap(\.keyID).contains(where: revocations.contains))))
         case .renew:
-            let chain = content["chain"]?.certificates ?? []
-            var isMember = remote == nil
-            if let remote, let key = chain.first?.key { isMember = await knows(key, from: remote) }
-            return try await blocking { [self, isMember] in
-                .members(("chain", .string(String(decoding: try renew(chain, isMember: isMember), as: UTF8.self))))
+            let path = try await renewablePath(content["chain"]?.certificates ?? [])
+            // Otherwise a certificate that was made with a stolen CA key could outlast a rotation without any command showing it.
+            if remote != nil, try await !isAdmitted(path.leaf.key) {
+                throw CAError("the key is not admitted, or its host was away for too long: run `patina init join` with a new token")
             }
+            return try await blocking { [self] in .members(("chain", .string(String(decoding: try renew(path), as: UTF8.self)))) }
         case .signerKey:
             guard let root = content["root"]?.keyID, view.ca.root(root) != nil else { throw CAError("it does not trust that root") }
             return try await blocking { [self] in .members(("public_key", try JSONValue(binary: signerKey(root: root)))) }
@@ -111,23 +123,16 @@ extension CertificateService {
         guard let key = PublicKeyID(publicKey: publicKey) else { throw CAError("the public key is invalid") }
         guard !revocations.contains(key) else { throw CAError("the key is revoked") }
         state.withLock { $0.lastJoin = time(nil) }
-        return try await blocking { [self] in
+        let chain = try await blocking { [self] in
             try issue(hasNewNames: true) { own, now, end in try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end) }
         }
+        admit(key, name: hosts.first ?? "")
+        return chain
     }
 
-    /// Whether a member has this key. Of a member that it has not heard from, the signer may know only the address.
-    private func knows(_ key: PublicKeyID, from remote: Address) async -> Bool {
-        if state.withLock({ $0.memberKeys.contains(key) }) { return true }
-        return await knownHosts().contains { $0.keys.contains(key) || $0.keys.isEmpty && $0.address.host == remote.host }
-    }
-
-    private func renew(_ chain: [DERCertificate], isMember: Bool) throws -> [UInt8] {
-        let path = try view.ca.renewable(chain, revocations)
-        // Otherwise a certificate that was made with a stolen CA key could outlast a rotation without ever showing up as a member.
-        guard isMember else { throw CAError("the signer knows no member with this key") }
-        return try issue(hasNewNames: false) { own, now, end in
-            guard own.signer.root.rank >= path.root.rank else { throw CAError("the signer has no intermediate CA of the new root yet") }
+    private func renew(_ path: CertificatePath) throws -> [UInt8] {
+        try issue(hasNewNames: false) { own, now, end in
+            guard path.canMove(to: own.signer.root, at: now) else { throw CAError("the signer has no intermediate CA of the new root yet") }
             return try own.key.renew(path.leaf, now: now, end: end)
         }
     }
@@ -159,21 +164,25 @@ extension CertificateService {
         }
     }
 
-    private var report: RotationReport {
+    private func report(among hosts: [KnownHost]) -> RotationReport {
         let state = state.withLock { $0 }
         let (ca, paths) = (state.view.ca, state.view.certificates.compactMap(\.path))
         let used = paths.filter { ca.manages($0.root) }
-        let foreign = used.allSatisfy(ca.renews) ? nil : "its certificate is from another intermediate CA, so replace it manually"
+        let foreign = used.allSatisfy { ca.renews($0) } ? nil : "its certificate is from another intermediate CA, so replace it manually"
         let apiRoots = [state.view.apiRoot].compactMap(\.self).filter { $0 != ca.leadingRoot?.key }
         let outdatedAPI =
             "replace its api.tls.cert_file with one from `patina tls server generate` and the new root, which `patina ca rotate "
             + "--prepare` prints"
         let manualWork = foreign ?? (apiRoots.isEmpty ? state.surveys.confirmed.first : outdatedAPI)
+        let isEarly = ca.leadingRoot?.isValid(at: time(nil)) == false
+        let clock = isEarly ? "that root is not valid by its clock, so correct the clocks and run `patina ca rotate` again" : nil
+        let failure = state.error ?? state.schedules.values.compactMap(\.error).first
+        let down = hosts.indispensable.filter { !$0.isPresent }.prefix(RotationReport.downLimit)
         return RotationReport(
-            leading: ca.leadingRoot?.key, completed: ca.completed,
+            leading: isEarly ? nil : ca.leadingRoot?.key, completed: ca.completed,
             dependencies: used.map(\.root.key) + ownSigners.prefix(1).map(\.signer.root.key) + apiRoots,
             awaitsJoiner: (1...Limits.joinGrace).contains(state.joinersStartBy - time(nil)), servesAPI: state.view.servesAPI,
-            problem: state.error ?? state.schedules.values.compactMap(\.error).first ?? manualWork)
+            problem: clock ?? failure ?? manualWork, down: down.map { .init(actor: "\($0.actor)", label: $0.label) })
     }
 
     // MARK: Renewing
@@ -196,7 +205,9 @@ extension CertificateService {
         }
         guard isTime else { return }
         var errors: [String] = []
-        for (name, address) in issuers(for: path, among: hosts, now: now) {
+        // The register has the addresses of the signers that this host has forgotten.
+        let admitted = (try? await admissions().hosts) ?? hosts
+        for (name, address) in issuers(for: path, among: admitted, now: now) {
             do {
                 let answer = try await ask(.renew, .members(("chain", .string(String(decoding: path.pem, as: UTF8.self)))), at: address)
                 try await change { [self] in try adopt(answer["chain"]?.certificates ?? [], replacing: certificate, path) }
@@ -220,7 +231,7 @@ extension CertificateService {
     /// The hosts to ask, in order. This host has no address, and a member that is not known to be a signer has no name.
     private func issuers(for path: CertificatePath, among hosts: [KnownHost], now: time_t) -> [(name: String?, address: Address?)] {
         let own = ownSigners.map(\.signer)
-        let others = view.ca.signers(revocations, now: now).filter { $0.root.rank >= path.root.rank && !own.contains($0) }
+        let others = view.ca.signers(revocations, now: now).filter { path.canMove(to: $0.root, at: now) && !own.contains($0) }
         var all: [(name: String?, address: Address?)] = own.isEmpty ? [] : [("this host", nil)]
         for (signer, address) in locate(others, among: hosts).prefix(RenewalSchedule.Limits.signers) {
             all.append((signer.grant.host, address))
@@ -234,7 +245,7 @@ extension CertificateService {
 
     private func adopt(_ chain: [DERCertificate], replacing certificate: CertificateStore.HostCertificate, _ old: CertificatePath) throws {
         let new = try view.ca.renewable(chain, revocations)
-        guard new.leaf.key == old.leaf.key, new.leaf.names == old.leaf.names, new.root.rank >= old.root.rank else {
+        guard new.leaf.key == old.leaf.key, new.leaf.names == old.leaf.names, old.canMove(to: new.root, at: time(nil)) else {
             throw CAError("its certificate does not match the request")
         }
         guard ([new.leaf] + new.intermediates).allSatisfy({ $0.isValid(at: time(nil)) }) else {
@@ -246,16 +257,26 @@ extension CertificateService {
     }
 }
 
+extension CertificatePath {
+    /// Whether a renewal may come from this root. It never goes back to an earlier one, unless its own is not valid yet.
+    func canMove(to other: DERCertificate, at now: time_t) -> Bool { other.rank >= root.rank || now < root.start }
+}
+
 extension ClusterCA {
     /// Throws unless a chain is one that signers may renew. It may have expired.
-    func renewable(_ chain: [DERCertificate], _ revocations: RevocationList) throws(CAError) -> CertificatePath {
+    ///
+    /// - Parameter retired: the retired roots that still count for this key (see `RotationExemption`).
+    func renewable(
+        _ chain: [DERCertificate], _ revocations: RevocationList, retired: [DERCertificate] = []
+    ) throws(CAError) -> CertificatePath {
+        let roots = roots + retired
         let found = CertificatePath(chain, roots: roots)
         let presented = found.map { [$0.leaf] + $0.intermediates } ?? Array(chain.prefix(CertificatePath.lengthLimit))
         let rejection = ChainRejection(presented: presented.map(\.pem), trusted: roots.map(\.pem))
         if let rejection, found != nil || rejection.violatesConstraint {
             throw CAError("peers reject the certificate, because \(rejection)")
         }
-        guard let path = found, renews(path) else { throw CAError("the certificate is not from the cluster's CA") }
+        guard let path = found, renews(path, retired: retired) else { throw CAError("the certificate is not from the cluster's CA") }
         guard path.leaf.isMember else { throw CAError("the certificate is not a member certificate") }
         guard !revocations.bars(path.leaf.key, issuers: path.issuers) else { throw CAError("the certificate is revoked") }
         return path

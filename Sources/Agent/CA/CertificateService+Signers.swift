@@ -51,15 +51,54 @@ extension CertificateService {
     /// hear from a removed signer first.
     func confirmStatement() async {
         guard let statement = state.withLock({ $0.unconfirmed.randomElement() }) else { return }
-        let ca = view.ca
-        let keys = ca.vouchers(of: statement)
-        let grants = ca.grants.compactMap(\.grant).filter { keys.contains($0.certificate.key) }
-        let witnesses = await knownHosts().witnesses(for: grants, asker: node.actor)
-        let asked = Array(witnesses.filter(\.isPresent).shuffled().prefix(Limits.witnesses))
-        let answers = await ask(.revoked, .members(("keys", .array(keys.map { .string("\($0)") }))), ofEach: asked)
-        let verdicts = answers.compactMap { try? $0.answer.get() }.map { $0["revoked"] == .boolean(false) }
-        guard witnesses.isEmpty || !verdicts.isEmpty && !verdicts.contains(false) else { return }
+        guard await areUnrevoked(view.ca.vouchers(of: statement), accordingTo: knownHosts()) else { return }
         state.withLock { _ = $0.confirmed.insert(statement) }
         try? await change { [self] in refresh() }
     }
+
+    /// Whether at least one witness answers, and none knows one of these signers to be revoked. True if none of the hosts is a witness.
+    func areUnrevoked(_ keys: [PublicKeyID], accordingTo hosts: [KnownHost]) async -> Bool {
+        let grants = view.ca.grants.compactMap(\.grant).filter { keys.contains($0.certificate.key) }
+        let witnesses = hosts.witnesses(for: grants, asker: node.actor)
+        let asked = Array(witnesses.filter(\.isPresent).shuffled().prefix(Limits.witnesses))
+        let answers = await ask(.revoked, .members(("keys", .array(keys.map { .string("\($0)") }))), ofEach: asked)
+        let verdicts = answers.compactMap { try? $0.answer.get() }.map { $0["revoked"] == .boolean(false) }
+        return witnesses.isEmpty || !verdicts.isEmpty && !verdicts.contains(false)
+    }
+
+    // MARK: Identifying
+
+    /// Finds the signers that have got a new host key since their grant, and returns the members. A host with a signer's name and address
+    /// counts only if it signs its host key with that signer's key.
+    @discardableResult
+    func identifySigners() async -> [KnownHost] {
+        let (hosts, grants) = (await knownHosts(), view.ca.signers(revocations, now: time(nil)).map(\.grant))
+        var proven: [PublicKeyID: PublicKeyID] = [:]
+        for grant in grants where !hosts.holding(grant).contains(where: \.isPresent) {
+            guard let host = hosts.first(where: { $0.isPresent && $0.resembles(grant) }), let key = host.keys.first,
+                let answer = try? await ask(.signerProof, .members(("signer", .string("\(grant.certificate.key)"))), of: host),
+                let signature = answer["signature"]?.binary,
+                (try? X509PublicKey(der: grant.certificate.publicKey))?.verifies(signature, of: Self.claim(hostKey: key)) == true
+            else { continue }
+            proven[grant.certificate.key] = key
+        }
+        guard !proven.isEmpty else { return hosts }
+        state.withLock { [proven] state in
+            let current = grants.map(\.certificate.key)
+            state.signerHostKeys = state.signerHostKeys.filter { current.contains($0.key) }.merging(proven) { $1 }
+        }
+        return await knownHosts()
+    }
+
+    /// Answers `identifySigners`.
+    func proof(ofSigner signer: PublicKeyID?) async throws -> JSONValue {
+        guard let own = ownSigners.first(where: { $0.key.certificate.key == signer }),
+            let key = await node.snapshot(including: .register)?.register.ownKeys.first
+        else { throw CAError("the host is not that signer") }
+        return try await blocking {
+            .members(("signature", try JSONValue(binary: X509Key(pem: own.key.key).signature(of: Self.claim(hostKey: key)))))
+        }
+    }
+
+    private static func claim(hostKey: PublicKeyID) -> [UInt8] { Array("patina signer host\0".utf8) + hostKey.bytes }
 }

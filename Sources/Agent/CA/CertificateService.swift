@@ -37,6 +37,10 @@ final class CertificateService: Sendable {
         static let reintroduction = (success: 3_600, failure: 5)
         /// The members that are asked whether a signer is revoked.
         static let witnesses = 3
+        /// The longest pause before absent hosts are asked again for roots and signers that this host may have missed.
+        static let historyRetry = Duration.seconds(30)
+        /// The hosts whose refusal of that request is logged, once each.
+        static let historyWarnings = 16
     }
 
     /// The CA and this host's certificates, as its connections use them.
@@ -73,8 +77,9 @@ final class CertificateService: Sendable {
         var lastSurvey: time_t = 0
         /// The findings of the latest surveys, as problems. One that was found only once may be due to a lagging member list.
         var surveys: (latest: [String], confirmed: [String]) = ([], [])
-        /// The members' keys at the latest survey, so that a renewal need not list all members.
-        var memberKeys = Set<PublicKeyID>()
+        var admissions = AdmissionState()
+        /// For each intermediate CA, the host key that has replaced the one in its grant (see `identifySigners`).
+        var signerHostKeys: [PublicKeyID: PublicKeyID] = [:]
         var lastJoin: time_t = 0
         /// Until then, a host that this signer admitted with outdated credentials may not have started.
         var joinersStartBy: time_t = 0
@@ -92,6 +97,7 @@ final class CertificateService: Sendable {
     let store: CertificateStore
     let logger: Logger
     let state = Monitor(State())
+    let bootstrap: [String]
     private let noticeSeconds: Int
     /// Serialises everything that changes the files. It holds what the node was given last.
     let files = Mutex<ManagedCredentials?>(nil)
@@ -101,6 +107,8 @@ final class CertificateService: Sendable {
         guard let store = CertificateStore(configuration) else { return nil }
         (self.node, self.store, self.logger) = (node, store, logger)
         noticeSeconds = configuration.certificateDays * 86_400
+        bootstrap = configuration.gossip.bootstrap
+        loadAdmissions()
         refresh()
     }
 
@@ -112,7 +120,10 @@ final class CertificateService: Sendable {
             for await records in node.watchClusterRecords(of: .ca) {
                 try? await change { [self] in
                     let statements = records.prefix(ClusterCA.Limits.records).compactMap { try? CAStatement(bytes: $0.value) }
-                    state.withLock { ($0.statements, $0.confirmed) = (statements, $0.confirmed.intersection(statements)) }
+                    state.withLock { state in
+                        (state.statements, state.confirmed) = (statements, state.confirmed.intersection(statements))
+                        state.admissions.lastUpdate = 0
+                    }
                     refresh()
                 }
             }
@@ -125,9 +136,11 @@ final class CertificateService: Sendable {
             while (try? await Task.sleep(for: Limits.tick)) != nil {
                 await confirmStatement()
                 await announceOwnSigners()
+                await updateAdmissionsIfDue()
             }
         }
-        state.withLock { $0.tasks = [watch, ticks, exchanges] }
+        let history = Task { [self] in await followMissedChanges() }
+        state.withLock { $0.tasks = [watch, ticks, exchanges, history] }
     }
 
     func stop() {
@@ -141,12 +154,22 @@ final class CertificateService: Sendable {
     var roots: [UInt8] { view.ca.roots.flatMap(\.pem) }
     var isSigner: Bool { !ownSigners.isEmpty }
 
+    /// Those that are valid now come first, and among them that of the latest root.
     var ownSigners: [OwnSigner] {
         let (revocations, now) = (revocations, time(nil))
-        return view.keys.filter { !revocations.contains($0.key.certificate.key) && now < $0.signer.end }
+        let all = view.keys.filter { !revocations.contains($0.key.certificate.key) && now < $0.signer.end }
+        return all.filter { $0.signer.isValid(at: now) } + all.filter { !$0.signer.isValid(at: now) }
     }
 
-    func knownHosts() async -> [KnownHost] { await node.snapshot(including: [.hosts, .register]).map { [KnownHost]($0) } ?? [] }
+    func knownHosts() async -> [KnownHost] { await node.snapshot(including: [.hosts, .register]).map { knownHosts($0) } ?? [] }
+
+    func knownHosts(_ status: TelemetrySnapshot) -> [KnownHost] {
+        var hosts = [KnownHost](status)
+        for (signer, key) in state.withLock({ $0.signerHostKeys }) {
+            for index in hosts.indices where hosts[index].keys.contains(key) { hosts[index].provenSigners.append(signer) }
+        }
+        return hosts
+    }
 
     /// The signers' gossip addresses, those of present members first.
     func signerAddresses() async -> [Address] {
@@ -166,10 +189,20 @@ final class CertificateService: Sendable {
             .map { ($0.signer, $0.host?.address ?? $0.signer.grant.address) }
     }
 
-    /// The changes that revoke the intermediate CAs of a host that is being removed; none if it is not a signer.
-    func revocations(removing host: KnownHost, among hosts: [KnownHost]) -> [ClusterRecordChange] {
-        let grants = hosts.grants(of: host, among: view.ca.signers(revocations, now: time(nil)).map(\.grant))
-        return hosts.filter { $0.actor != host.actor }.revocations(of: keys(revokedWith: grants))
+    /// The changes that revoke a signer's intermediate CAs, and why they need `--force`.
+    ///
+    /// - Parameter removed: the signer's host, if that leaves the cluster too.
+    func revocations(
+        of grants: [SignerGrant], name: String, removing removed: ActorID?, _ admissions: Admissions
+    ) -> (changes: [ClusterRecordChange], objection: String?) {
+        guard !grants.isEmpty else { return ([], nil) }
+        let members = admissions.members.filter { $0.actor != removed }
+        let others = view.ca.signers(revocations, now: admissions.now).map(\.grant).filter { !grants.contains($0) }
+        let removal = SignerRemoval(
+            of: name, isLast: others.allSatisfy { members.holding($0).isEmpty }, members: members, register: admissions.register,
+            removed: removed, now: admissions.now)
+        let records = keys(revokedWith: grants).flatMap { Revocation(key: $0, exempt: removal.exempt).records }
+        return (records.map(ClusterRecordChange.put), removal.objection)
     }
 
     /// The intermediate CAs, and the roots that they have vouched for. The key of such a root would suffice to complete its rotation.
@@ -277,7 +310,7 @@ final class CertificateService: Sendable {
     }
 
     private func survey(now: time_t) async {
-        let (hosts, own) = (await knownHosts(), ownSigners.map(\.signer))
+        let (hosts, own) = (await identifySigners(), ownSigners.map(\.signer))
         let signers = view.ca.signers(revocations, now: now)
         var found: [String] = []
         if own.isEmpty, await node.hasCaughtUp() {
@@ -296,7 +329,6 @@ final class CertificateService: Sendable {
         }
         state.withLock { [found] state in
             let earlier = state.surveys.latest
-            state.memberKeys = own.isEmpty ? [] : Set(hosts.flatMap(\.keys))
             (state.surveys, state.lastSurvey) = ((found, found.filter { earlier.contains($0) }), now)
         }
     }

@@ -34,6 +34,9 @@ struct ClusterCA: Hashable, Sendable {
         let root: DERCertificate
 
         var end: time_t { min(grant.certificate.end, root.end) }
+
+        /// A CA that was made while a clock was ahead is not valid yet.
+        func isValid(at now: time_t) -> Bool { grant.certificate.isValid(at: now) && root.isValid(at: now) }
     }
 
     private static let version: UInt8 = 1
@@ -73,8 +76,8 @@ struct ClusterCA: Hashable, Sendable {
     }
 
     /// Whether signers renew this certificate. One from another intermediate CA of the same root is not theirs.
-    func renews(_ path: CertificatePath) -> Bool {
-        manages(path.root) && path.intermediates.count <= 1 && path.intermediates.allSatisfy(\.isSigner)
+    func renews(_ path: CertificatePath, retired: [DERCertificate] = []) -> Bool {
+        (manages(path.root) || retired.contains(path.root)) && path.intermediates.count <= 1 && path.intermediates.allSatisfy(\.isSigner)
     }
 
     // MARK: Signers
@@ -138,6 +141,12 @@ struct ClusterCA: Hashable, Sendable {
         }
     }
 
+    /// Accepts the roots and signers that this host has missed. It retires no root, because its certificates still depend on the old one.
+    mutating func follow(_ statements: [CAStatement], _ revocations: RevocationList, now: time_t) {
+        let additions = statements.filter { if case .newRoot = $0.content { true } else { $0.grant != nil } }
+        learn(additions, revocations, now: now, confirmed: Set(additions))
+    }
+
     /// Returns true if the statement is in effect afterwards, or has been overtaken by a later one.
     mutating func accept(_ statement: CAStatement, _ revocations: RevocationList, now: time_t) -> Bool {
         let (author, signers) = (statement.author, vouchers(of: statement))
@@ -163,6 +172,7 @@ struct ClusterCA: Hashable, Sendable {
             if completed == signingRoot.key { return true }
             guard statement.isAuthentic else { return false }
             complete(signingRoot, retiring: old)
+        case .exemption: return signingRoot != nil
         }
         return true
     }

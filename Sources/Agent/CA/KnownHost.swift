@@ -1,6 +1,5 @@
 import PatinaAccess
 import PatinaProtocol
-import PatinaRuntime
 
 /// A member as the CA's decisions see it.
 struct KnownHost: Hashable, Sendable {
@@ -11,8 +10,13 @@ struct KnownHost: Hashable, Sendable {
     var keys: [PublicKeyID] = []
     var isPresent = true
     var isEphemeral = false
+    /// The intermediate CAs whose keys it has proved to have, although their grants name another host key.
+    var provenSigners: [PublicKeyID] = []
 
     var label: String { name ?? "\(address)" }
+
+    /// Whether it may be this signer with a new host key. It may just as well be another machine.
+    func resembles(_ grant: SignerGrant) -> Bool { address == grant.address && (name ?? grant.host) == grant.host }
 }
 
 extension [KnownHost] {
@@ -35,13 +39,18 @@ extension [KnownHost] {
 
     /// The members that are this signer, present ones first. There are several if the host got a new database.
     func holding(_ grant: SignerGrant) -> [KnownHost] {
-        let withKey = filter { $0.keys.contains(grant.hostKey) }
-        // Hosts may share a key, and an operator may give a signer a new one.
-        let choices = [
-            withKey.filter { $0.name == grant.host || $0.address == grant.address }, withKey,
-            filter { $0.address == grant.address && ($0.name ?? grant.host) == grant.host },
-        ]
-        return (choices.first { !$0.isEmpty } ?? []).sorted { $0.isPresent && !$1.isPresent }
+        let withKey = filter { $0.keys.contains(grant.hostKey) || $0.provenSigners.contains(grant.certificate.key) }
+        // Hosts may share a key.
+        let closest = withKey.filter { $0.name == grant.host || $0.address == grant.address }
+        return (closest.isEmpty ? withKey : closest).sorted { $0.isPresent && !$1.isPresent }
+    }
+
+    /// The last known addresses of those signers that are not present.
+    func addresses(ofAbsent grants: [SignerGrant]) -> [Address] {
+        grants.compactMap { grant in
+            let host = holding(grant).first
+            return host?.isPresent == true ? nil : host?.address ?? grant.address
+        }
     }
 
     /// The grants that a host takes with it when it is removed from the cluster.
@@ -49,12 +58,14 @@ extension [KnownHost] {
         let all = filter { $0.actor != removed.actor } + [removed]
         return grants.filter { grant in
             let holders = all.holding(grant)
+            // A dead signer with a new host key cannot prove anything, and its intermediate CA must not outlast it.
+            if holders.isEmpty { return removed.resembles(grant) }
             // A host with a new database leaves a dead member behind, and is still the signer when that member is removed.
             return holders.contains(removed) && !holders.contains { $0.isPresent && $0 != removed }
         }
     }
 
-    /// The hosts that a rotation cannot do without: a host that is down would be locked out.
+    /// The hosts that a rotation waits for. One that is down may be a signer, or run a release that cannot follow the rotation later.
     var indispensable: [KnownHost] {
         let taken = Set(filter(\.isPresent).map(\.address))
         return filter { $0.isPresent || !$0.isEphemeral && !taken.contains($0.address) }
@@ -64,11 +75,5 @@ extension [KnownHost] {
     func witnesses(for grants: [SignerGrant], asker: ActorID) -> [KnownHost] {
         let holders = grants.flatMap(holding)
         return indispensable.filter { $0.actor != asker && !holders.contains($0) }
-    }
-
-    /// Revokes CAs. The certificates that they issued to these hosts stay valid until the hosts have renewed them.
-    func revocations(of keys: [PublicKeyID]) -> [ClusterRecordChange] {
-        let exempt = Set(flatMap(\.keys))
-        return keys.flatMap { Revocation(key: $0, exempt: exempt).records }.map(ClusterRecordChange.put)
     }
 }

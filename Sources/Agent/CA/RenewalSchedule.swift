@@ -24,7 +24,7 @@ struct RenewalSchedule: Hashable, Sendable {
     static func dueTime(of path: CertificatePath, _ ca: ClusterCA, _ revocations: RevocationList, now: time_t) -> time_t? {
         guard ca.renews(path), !ca.grants.isEmpty else { return nil }
         let leaf = path.leaf
-        let hasNewerRoot = ca.signers(revocations, now: now).contains { $0.root.rank > path.root.rank }
+        let hasNewerRoot = ca.signers(revocations, now: now).contains { $0.root.rank > path.root.rank && $0.isValid(at: now) }
         let isIssuerRevoked = path.intermediates.contains { revocations.contains($0.key) }
         // A certificate that is not valid yet was issued while a clock was ahead.
         if hasNewerRoot || isIssuerRevoked || leaf.lifetime > ca.lifetime.seconds || now < leaf.start { return min(now, leaf.start) }

@@ -3,6 +3,14 @@ import PatinaProtocol
 
 /// What a host tells the agent that drives a rotation.
 struct RotationReport: Hashable, Sendable {
+    /// The most hosts in `down`.
+    static let downLimit = 10
+
+    struct DownHost: Hashable, Sendable {
+        let actor: String
+        let label: String
+    }
+
     /// `ClusterCA.leadingRoot` and `ClusterCA.completed`, as far as the host's connections use them.
     var leading: PublicKeyID?
     var completed: PublicKeyID?
@@ -13,13 +21,16 @@ struct RotationReport: Hashable, Sendable {
     /// Its HTTP API uses the cluster's CA.
     var servesAPI = false
     var problem: String?
+    /// The members that it lists as down. A host that joined after they failed does not know of them.
+    var down: [DownHost] = []
 
     var json: JSONValue {
         func text(_ key: PublicKeyID?) -> JSONValue { key.map { .string("\($0)") } ?? .null }
         return .members(
             ("leading", text(leading)), ("completed", text(completed)), ("dependencies", .array(dependencies.map(text))),
             ("awaits_joiner", .boolean(awaitsJoiner)), ("serves_api", .boolean(servesAPI)),
-            ("problem", problem.map(JSONValue.string) ?? .null))
+            ("problem", problem.map(JSONValue.string) ?? .null),
+            ("down", .array(down.map { .members(("actor", .string($0.actor)), ("host", .string($0.label))) })))
     }
 }
 
@@ -30,6 +41,10 @@ extension RotationReport {
             leading: json["leading"]?.keyID, completed: json["completed"]?.keyID, dependencies: listed.compactMap(\.keyID),
             awaitsJoiner: json["awaits_joiner"] == .boolean(true), servesAPI: json["serves_api"] == .boolean(true),
             problem: json["problem"]?.string.map { String($0.prefix(500)) })
+        for host in (json["down"]?.array ?? []).prefix(Self.downLimit) {
+            guard let actor = host["actor"]?.string, let label = host["host"]?.string else { continue }
+            down.append(DownHost(actor: actor, label: String(label.prefix(MemberAttributes.textLimit))))
+        }
     }
 }
 
@@ -62,9 +77,15 @@ struct RotationProgress: Hashable, Sendable {
         }
     }
 
-    mutating func record(_ report: RotationReport, of host: ActorID) {
+    /// - Parameter members: the hosts that `waiting` decides on by itself.
+    mutating func record(_ report: RotationReport, of host: ActorID, among members: [KnownHost] = []) {
         affectsAPI = affectsAPI || report.servesAPI
         reasons[host] = obstacle(in: report).map { reason in report.problem.map { "\(reason): \($0)" } ?? reason }
+        // This reason comes first, because a host without a witness cannot adopt the new root either.
+        let listed = report.down.isEmpty ? [] : Set(members.map(\.actor.description))
+        if step != .retire, let label = report.down.first(where: { !listed.contains($0.actor) })?.label {
+            reasons[host] = "it lists \(label) as down; start that host, or run `patina cluster remove \(label)`"
+        }
         if reasons[host] == nil { done.insert(host) }
     }
 

@@ -7,16 +7,16 @@ extension ClusterRecord.Kind {
     static let rotationProof = ClusterRecord.Kind("rotation-proof")
 }
 
-/// Shows a joining host that one root CA has vouched for the next, so that a token that pins the old root still verifies the cluster.
+/// Shows that one root CA has vouched for the next, so that a join token or a host with the old root still verifies the cluster.
 struct RotationProof: Hashable, Sendable {
     /// The most rotations that a token outlives.
     static let limit = 16
     private static let format: UInt8 = 1
 
     /// The root that signed the statement, directly or through a signer.
-    private let sponsor: DERCertificate
-    private let root: DERCertificate
-    private let statement: CAStatement
+    let sponsor: DERCertificate
+    let root: DERCertificate
+    let statement: CAStatement
 
     /// Returns nil unless the statement announces a root, and claims to be from another one among `roots` or from its signer.
     init?(_ statement: CAStatement, roots: [DERCertificate]) {
@@ -50,6 +50,13 @@ struct RotationProof: Hashable, Sendable {
         let new = record
         let others = try await node.clusterRecords(of: .rotationProof).filter { $0.key != new.key }
         return [.put(new)] + others.dropLast(Self.limit - 1).map { ClusterRecordChange.delete(.rotationProof, key: $0.key) }
+    }
+
+    /// The proofs from which these roots derive, without those of abandoned rotations. The proofs are in the order of their records.
+    static func leading(to roots: [PublicKeyID], among proofs: [RotationProof]) -> [RotationProof] {
+        var needed = Set(roots)
+        for proof in proofs.reversed() where needed.contains(proof.root.key) { needed.insert(proof.sponsor.key) }
+        return proofs.filter { needed.contains($0.root.key) }
     }
 
     /// The pinned roots, and all that these proofs derive from them. The proofs are in the order of their records.

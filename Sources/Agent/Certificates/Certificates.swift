@@ -138,9 +138,17 @@ public enum Certificates {
 
     private enum Leaf {
         case server([Name])
+        /// As `server`, with a subject name of its own.
+        case member([Name])
         case client
         case program
     }
+
+    /// The common name of all certificates from `patina tls`, as in Corrosion.
+    static let sharedName = "r.u.local"
+
+    /// The common name of a host's certificate. Each subject of a CA needs its own (RFC 5280, section 4.1.2.6).
+    static func memberName(for publicKey: [UInt8]) -> String { "Patina Host \(PublicKeyID(publicKey: publicKey)?.description ?? "")" }
 
     static func makeCA(dialect: Dialect = .patina) throws(CertificateError) -> Issued {
         try issue(caCertificateFile) { (key) throws(X509Error) in
@@ -157,15 +165,15 @@ public enum Certificates {
     static func makeMember(at address: Address, names others: [String] = [], by signer: Signer) throws(CertificateError) -> Issued {
         var seen = Set<String>()
         return try makeLeaf(
-            .server(names(of: ([address.host] + others).filter { seen.insert($0).inserted })), by: signer, validity: nil, dialect: .patina)
+            .member(names(of: ([address.host] + others).filter { seen.insert($0).inserted })), by: signer, validity: nil, dialect: .patina)
     }
 
     private static func makeLeaf(_ leaf: Leaf, by signer: Signer, validity: Duration?, dialect: Dialect) throws(CertificateError) -> Issued
     {
         let membership: [Name] = dialect == .patina ? [.host(MemberCertificate.name)] : []
-        var (names, purposes, commonName, file): ([Name], [String], String?, String) = ([], [GNUTLS_KP_TLS_WWW_CLIENT], "r.u.local", "")
+        var (names, purposes, commonName, file): ([Name], [String], String?, String) = ([], [GNUTLS_KP_TLS_WWW_CLIENT], sharedName, "")
         switch leaf {
-        case .server(let hosts):
+        case .server(let hosts), .member(let hosts):
             // A node may use this certificate in both roles.
             (names, purposes, file) = (hosts + membership, [GNUTLS_KP_TLS_WWW_SERVER, GNUTLS_KP_TLS_WWW_CLIENT], serverCertificateFile)
         case .client:
@@ -175,6 +183,7 @@ public enum Certificates {
             file = programCertificateFile
         }
         let issued = try issue(file) { (key) throws(X509Error) in
+            if case .member = leaf { commonName = memberName(for: try X509PublicKey(key).der()) }
             let made = try make(commonName: commonName, key, validity: validity ?? remaining(of: leafValidity, dialect))
             if dialect == .patina {
                 try made.set("basic_constraints", gnutls_x509_crt_set_basic_constraints(made.handle, 0, -1))

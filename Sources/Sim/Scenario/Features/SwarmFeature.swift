@@ -25,7 +25,7 @@ package struct SwarmFeature: Sendable {
     /// What only real agents run. The manual's section on the simulator's limits says why.
     package static let leftOut = (
         bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI"],
-        recordKinds: ["ca", "revocation", "rotation-proof", "join-token", "join-token-revocation", "join-token-use"]
+        recordKinds: ["ca", "admission", "revocation", "rotation-proof", "join-token", "join-token-revocation", "join-token-use"]
     )
 
     package static let all = network + machines + data + controllers

@@ -1,0 +1,106 @@
+import Glibc
+import PatinaAccess
+import PatinaJSON
+import PatinaProtocol
+import PatinaRuntime
+
+/// How a host that was away learns of new roots and signers. It cannot sync their records, because it has no valid certificate yet.
+extension CertificateService {
+    // MARK: Answering
+
+    private func rotationProofs() async throws -> [RotationProof] {
+        try await node.clusterRecords(of: .rotationProof).suffix(RotationProof.limit).compactMap { RotationProof(bytes: $0.value) }
+    }
+
+    /// Throws unless the chain is from the cluster's CA, or from a retired root that still counts for its key.
+    func renewablePath(_ chain: [DERCertificate]) async throws -> CertificatePath {
+        let (ca, statements) = state.withLock { ($0.view.ca, $0.statements ?? []) }
+        guard let leaf = chain.first else { throw CAError("the request has no certificate") }
+        let exempt = try await blocking {
+            CertificatePath(chain, roots: ca.roots) == nil ? ca.exemptRoots(for: leaf.key, by: statements) : []
+        }
+        let proofs = exempt.isEmpty ? [] : try await rotationProofs()
+        let retired = proofs.flatMap { [$0.sponsor, $0.root] }.filter { exempt.contains($0.key) }
+        return try await blocking { [self] in try ca.renewable(chain, revocations, retired: retired) }
+    }
+
+    /// The announcements that lead to the current roots, and the grants of the current signers.
+    func history(for chain: [DERCertificate]) async throws -> JSONValue {
+        _ = try await renewablePath(chain)
+        let (ca, revocations) = (view.ca, revocations)
+        let proofs = RotationProof.leading(to: ca.roots.map(\.key).filter { !revocations.contains($0) }, among: try await rotationProofs())
+        let signers = ca.signers(revocations, now: time(nil)).map(\.grant)
+        let statements = proofs.map(\.statement) + ca.grants.filter { $0.grant.map(signers.contains) == true }
+        return .members(("statements", .array(try statements.map { try JSONValue(binary: $0.bytes) })))
+    }
+
+    // MARK: Asking
+
+    /// Runs until its task is cancelled.
+    func followMissedChanges() async {
+        var (pause, backoff) = (Limits.tick, Limits.tick)
+        var refusals = Set<String>()
+        while (try? await Task.sleep(for: pause)) != nil {
+            let view = view
+            // A host that has not synced yet knows no signer, but its certificate shows that there is one.
+            let path = view.certificates.compactMap(\.path).first { view.ca.renews($0) || $0.intermediates.first?.isSigner == true }
+            let targets = path == nil ? [] : await historySources()
+            guard let path, !targets.isEmpty else {
+                (pause, backoff, refusals) = (.seconds(Limits.survey), Limits.tick, [])
+                continue
+            }
+            for target in targets where !Task.isCancelled {
+                do { try await followHistory(at: target, path) } catch {
+                    // An absent host usually does not answer, which is no news.
+                    guard !(error is EnrollmentError), refusals.count < Limits.historyWarnings, refusals.insert(target).inserted else {
+                        continue
+                    }
+                    logger.warning("failed to ask a host for new roots and signers", metadata: ["host": target, "reason": "\(error)"])
+                }
+            }
+            backoff = min(backoff * 2, Limits.historyRetry)
+            pause = backoff
+        }
+    }
+
+    /// One host of each group, so that many dead hosts do not crowd out the signers.
+    private func historySources() async -> [String] {
+        let (members, grants) = (await knownHosts(), view.ca.signers(revocations, now: time(nil)).map(\.grant))
+        // A signer that is present has the same roots, and asks for itself.
+        guard isSigner || grants.isEmpty || !members.addresses(ofAbsent: grants).isEmpty else { return [] }
+        let hosts = (try? await admissions().hosts) ?? members
+        let others = hosts.indispensable.filter { !$0.isPresent }.map(\.address)
+        let isAlone = !members.contains { $0.isPresent && $0.actor != node.actor }
+        let groups = [hosts.addresses(ofAbsent: grants).map(\.description), others.map(\.description), isAlone ? bootstrap : []]
+        var seen = Set(members.filter(\.isPresent).map(\.address.description))
+        return groups.compactMap { $0.shuffled().first { seen.insert($0).inserted } }
+    }
+
+    /// Only adds roots and signers. The certificates are then due, and the old roots are retired when the host has synced.
+    private func followHistory(at target: String, _ path: CertificatePath) async throws {
+        let request = EnrollmentKind.history.request(
+            JSONValue.members(("chain", .string(String(decoding: path.pem, as: UTF8.self)))).json())
+        // The server may have a root that only its response introduces, so it is verified afterwards.
+        let timeout = Limits.request(lifetime: view.ca.lifetime.seconds)
+        let response = try await EnrollmentClient.send(request, to: target, timeout: timeout) { _ in nil }
+        let texts = (try Self.content(of: response)["statements"]?.array ?? []).prefix(RotationProof.limit + ClusterCA.Limits.signers)
+        let (known, revocations) = (view.ca, revocations)
+        let (statements, trial) = try await blocking {
+            let statements = texts.compactMap { try? CAStatement(bytes: $0.binary ?? []) }
+            var trial = known
+            trial.follow(statements, revocations, now: time(nil))
+            if let reason = response.server.rejectionAsServer(roots: trial.roots.flatMap(\.pem)) { throw CAError(reason) }
+            return (statements, trial)
+        }
+        guard trial != known else { return }
+        guard !revocations.bars(response.server.key, issuers: Array(response.server.keys.dropFirst())) else {
+            throw CAError("its certificate is revoked")
+        }
+        let vouchers = trial.learned.filter { !known.learned.contains($0) }.flatMap(\.signers)
+        if !vouchers.isEmpty, await !areUnrevoked(vouchers, accordingTo: knownHosts().filter(\.isPresent)) {
+            throw CAError("no member confirms the signer that announced its root")
+        }
+        try await change { [self] in try update { $0.follow(statements, self.revocations, now: time(nil)) } }
+        logger.notice("learned of roots or signers that this host had missed", metadata: ["from": target])
+    }
+}

@@ -1,0 +1,109 @@
+import Glibc
+import PatinaAccess
+import PatinaIO
+import PatinaProtocol
+import PatinaRuntime
+import PatinaStore
+
+/// Reads the admission register, and maintains it if this host is a signer.
+extension CertificateService {
+    struct AdmissionState: Sendable {
+        /// What this host has registered as a signer. Its file outlasts the database, and also serves a cluster that has no records.
+        var own = AdmissionRegister()
+        var saved = AdmissionRegister()
+        /// The admitted keys at the latest update, so that a renewal need not read the register.
+        var keys = Set<PublicKeyID>()
+        var lastUpdate: time_t = 0
+        var error: String?
+    }
+
+    /// The register with everything that this host knows, and what it was made from.
+    struct Admissions: Sendable {
+        let register: AdmissionRegister
+        let recorded: [Admission]
+        let members: [KnownHost]
+        let now: time_t
+
+        /// A full register must not shut out a member.
+        var keys: Set<PublicKeyID> { register.keys(at: now).union(members.flatMap(\.keys)) }
+        var hosts: [KnownHost] { register.hosts(including: members, at: now) }
+    }
+
+    private var admissionsFile: String { "\(store.folder)/admissions" }
+
+    /// Blocks.
+    func loadAdmissions() {
+        guard Files.exists(admissionsFile) else { return }
+        do {
+            let register = AdmissionRegister(bytes: try Files.read(admissionsFile, limit: ClusterRecord.kindByteLimit))
+            state.withLock { ($0.admissions.own, $0.admissions.saved) = (register, register) }
+        } catch {
+            logger.warning(
+                "failed to read the admission register; rebuilding it", metadata: ["file": admissionsFile, "reason": "\(error)"])
+        }
+    }
+
+    func admissions() async throws(StoreError) -> Admissions {
+        let recorded = try await node.clusterRecords(of: .admission).compactMap { Admission($0) }
+        let removals = try await node.clusterRecords(of: .removal).compactMap { HostRemoval($0) }
+        guard let status = await node.snapshot(including: [.hosts, .register]) else { throw .closed }
+        let (members, now) = (knownHosts(status), time(nil))
+        var register = state.withLock { $0.admissions.own }
+        register.merge(recorded)
+        for member in members { register.note(member, at: now) }
+        // These include the hosts that were forgotten before the cluster had a register.
+        for host in status.register.hosts where !host.isLeftBehind {
+            let former = KnownHost(
+                actor: host.record.actor, address: host.record.address, name: host.name, keys: host.keysInUse, isPresent: false,
+                isEphemeral: host.isEphemeral)
+            register.note(former, at: Int(host.metAt / 1_000))
+        }
+        register.prune(removed: Set(removals.filter(\.isPermanent).map(\.actor)), isRevoked: revocations.contains)
+        return Admissions(register: register, recorded: recorded, members: members, now: now)
+    }
+
+    func isAdmitted(_ key: PublicKeyID) async throws(StoreError) -> Bool {
+        if state.withLock({ $0.admissions.keys.contains(key) }) { return true }
+        return try await admissions().keys.contains(key)
+    }
+
+    func admit(_ key: PublicKeyID, name: String) {
+        state.withLock { state in
+            state.admissions.own.admit(key, name: name, at: time(nil))
+            state.admissions.lastUpdate = 0
+        }
+    }
+
+    func updateAdmissionsIfDue() async {
+        let (now, before) = (time(nil), state.withLock { $0.admissions })
+        guard isSigner, abs(now - before.lastUpdate) >= Limits.survey else { return }
+        state.withLock { $0.admissions.lastUpdate = now }
+        var failure: String?
+        do { try await updateAdmissions(from: before) } catch { failure = "\(error)" }
+        state.withLock { [failure] in $0.admissions.error = failure }
+        if let failure, failure != before.error, !Task.isCancelled {
+            logger.warning("failed to store the admission register; retrying", metadata: ["reason": failure])
+        }
+    }
+
+    private func updateAdmissions(from before: AdmissionState) async throws {
+        let current = try await admissions()
+        let (register, keys, known) = (current.register, current.keys, Set(before.own.entries))
+        state.withLock { state in
+            let joinedMeanwhile = state.admissions.own == before.own ? [] : state.admissions.own.entries.filter { !known.contains($0) }
+            (state.admissions.own, state.admissions.keys) = (register, keys)
+            state.admissions.own.merge(joinedMeanwhile)
+        }
+        if register != before.saved {
+            try await blocking { [self] in try Files.renewSecret(admissionsFile, with: register.bytes, newMode: 0o644) }
+            state.withLock { $0.admissions.saved = register }
+        }
+        // The register must not be the cluster's first record (see `announceOwnSigners`).
+        let changes = register.changes(from: current.recorded)
+        guard !changes.isEmpty, state.withLock({ $0.statements?.isEmpty == false }), await node.hasCaughtUp(),
+            await node.membersWithoutClusterRecords().isEmpty
+        else { return }
+        _ = try await node.changeClusterRecords(changes)
+        if changes.count == AdmissionRegister.Limits.changes { state.withLock { $0.admissions.lastUpdate = 0 } }
+    }
+}

@@ -11,9 +11,13 @@ private struct OneToken: TokenSource {
 
     func bearer(of token: String) -> TokenBearer? { token == "pencil" ? user : nil }
 
-    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)? {
+    func bearer(named name: String, where isProved: (ScramVerifier) -> Bool) -> TokenBearer? {
+        scramVerifier(named: name).map(isProved) == true ? user : nil
+    }
+
+    func scramVerifier(named name: String) -> ScramVerifier? {
         guard name == "user", let salt = Base64.decoded(Array("W22ZaJ0SNY7soEsUEjb6gQ==".utf8)) else { return nil }
-        return (ScramVerifier(password: Array("pencil".utf8), salt: salt), user)
+        return ScramVerifier(password: Array("pencil".utf8), salt: salt)
     }
 }
 

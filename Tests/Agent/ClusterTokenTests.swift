@@ -35,6 +35,13 @@ import Testing
         func rotate(overlap: Int64) throws -> String { take(try tokens.rotate("web", ttl: nil, overlap: overlap, now: now)) }
         func accepts(_ tokens: String...) -> [Bool] { tokens.map { registry.bearer(of: $0) != nil } }
 
+        func acceptsByScram(_ tokens: String...) -> [Bool] {
+            tokens.map { token in
+                let proved = registry.scramVerifier(named: "web").map { ScramVerifier(password: Array(token.utf8), salt: $0.salt) }
+                return registry.bearer(named: "web") { $0 == proved } != nil
+            }
+        }
+
         func pass(seconds: Int64) {
             clock.mutex.withLock { $0 += seconds * 1_000 }
             registry.expire()
@@ -69,6 +76,20 @@ import Testing
         #expect(cluster.accepts(first, second, third, fourth) == [false, false, false, true] && cluster.records.count == 1)
         let fifth = try cluster.rotate(overlap: 0)
         #expect(cluster.accepts(fourth, fifth) == [false, true])
+    }
+
+    @Test("cluster tokens: SCRAM accepts each secret for its overlap, also after concurrent rotations, and notes its use")
+    func scramOverlap() throws {
+        let cluster = try Cluster()
+        let (first, second) = (try cluster.create(), try cluster.rotate(overlap: 10))
+        let concurrent = try cluster.tokens.rotate("web", ttl: nil, overlap: 50, now: cluster.now)
+        let (third, fourth) = (try cluster.rotate(overlap: 50), cluster.take(concurrent))
+        #expect(cluster.acceptsByScram(first, second, third, fourth, "web.0") == [true, true, true, true, false])
+        #expect(cluster.registry.lastUse(of: concurrent.kept) == cluster.now)
+        cluster.pass(seconds: 10)
+        #expect(cluster.acceptsByScram(first, second, third, fourth) == [false, true, true, true])
+        let fifth = try cluster.rotate(overlap: 0)
+        #expect(cluster.acceptsByScram(second, third, fourth, fifth) == [false, false, false, true])
     }
 
     @Test("cluster tokens: a revocation wins over a concurrent rotation, and the name can be used again", arguments: [false, true])

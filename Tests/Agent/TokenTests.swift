@@ -109,6 +109,17 @@ import Testing
         #expect(try inline.adding(list.tokens[0]).tokens.map(\.name) == ["a", "b", "web"])
     }
 
+    @Test("file of tokens: overlapping secrets share a salt, and a comment that outlives its verifier has no effect")
+    func sharedSalt() throws {
+        let second = try TokenList(Self.web, file: "t").rotating("web", ttl: nil, overlap: 60, now: 0)
+        let third = try second.list.rotating("web", ttl: nil, overlap: 60, now: 60_000)
+        let (old, new) = (third.list.replaced[0].scramVerifier, third.list.tokens[0].scramVerifier)
+        #expect(old.salt == new.salt && old.accepts(Array(second.token.utf8)) && new.accepts(Array(third.token.utf8)))
+        let other = NamedToken.make(third.kept.rights).kept.verifier
+        let edited = try TokenList(third.list.text.replacing("\(third.kept.verifier)", with: "\(other)"), file: "t")
+        #expect(edited.tokens[0].scramVerifier == other)
+    }
+
     @Test("file of tokens: a rotation keeps the comments, the rights, and the old secret for the overlap")
     func rotation() throws {
         let list = try TokenList("# The site\n\(Self.web)read = ['a'] # only this\n", file: "t")

@@ -30,7 +30,8 @@ private struct FakeTokens: TokenSource {
         return TokenBearer(rights) { [lease] in lease.watch($0) }
     }
 
-    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)? { nil }
+    func scramVerifier(named name: String) -> ScramVerifier? { nil }
+    func bearer(named name: String, where isProved: (ScramVerifier) -> Bool) -> TokenBearer? { nil }
 }
 
 /// Gives `held` to all named tokens, and answers everything else by `whole`.

@@ -44,14 +44,19 @@ package struct Authenticator: Sendable {
 
     /// Returns the parameters of SCRAM's first server message. The user is the name of a token, and the password is the whole token.
     package func scramParameters(user: String) -> (salt: [UInt8], iterations: UInt32)? {
-        namedTokens?.credential(named: user).map { ($0.verifier.salt, $0.verifier.iterations) }
+        namedTokens?.scramVerifier(named: user).map { ($0.salt, $0.iterations) }
     }
 
     /// Checks the client's proof of a SCRAM exchange. Returns nil if the user is unknown or the proof is wrong.
     ///
     /// - Parameter authMessage: the `AuthMessage` of RFC 5802.
     package func authenticate(user: String, proof: [UInt8], authMessage: [UInt8]) -> (principal: Principal, serverSignature: [UInt8])? {
-        guard let (verifier, bearer) = namedTokens?.credential(named: user) else { return nil }
-        return verifier.serverSignature(forProof: proof, authMessage: authMessage).map { (.named(bearer), $0) }
+        var signature: [UInt8]?
+        let bearer = namedTokens?.bearer(named: user) { verifier in
+            signature = verifier.serverSignature(forProof: proof, authMessage: authMessage)
+            return signature != nil
+        }
+        guard let bearer, let signature else { return nil }
+        return (.named(bearer), signature)
     }
 }

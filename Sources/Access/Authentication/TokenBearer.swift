@@ -6,8 +6,11 @@ package protocol TokenSource: Sendable {
     /// Returns the token's identity, or nil if the token is invalid. An invalid token costs only one hash, so event loops may call this.
     func bearer(of token: String) -> TokenBearer?
 
-    /// Returns the stored SCRAM verifier and the identity of the token with this name, or nil if there is none.
-    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)?
+    /// The verifier whose salt a SCRAM exchange offers for the token with this name, or nil if there is no such token.
+    func scramVerifier(named name: String) -> ScramVerifier?
+
+    /// Returns the identity of the first valid secret of this name for whose verifier `isProved` returns true.
+    func bearer(named name: String, where isProved: (ScramVerifier) -> Bool) -> TokenBearer?
 
     /// Why `bearer(of:)` has not accepted a token.
     func rejection(of token: String) -> TokenRejection

@@ -26,8 +26,12 @@ struct NamedToken: Hashable, Sendable {
     let verifier: ScramVerifier
     /// In milliseconds since 1970; nil if the token never expires.
     var expires: Int64?
+    /// A second verifier of this secret, with the salt of the secret that it replaced. A SCRAM server sends one salt before it can tell
+    /// which secret the client has, so secrets that overlap must share it.
+    var sharedSaltVerifier: ScramVerifier?
 
     var name: String { rights.name }
+    var scramVerifier: ScramVerifier { sharedSaltVerifier ?? verifier }
 
     func isExpired(at now: Int64) -> Bool { expires.map { $0 <= now } ?? false }
 
@@ -52,11 +56,19 @@ struct NamedToken: Hashable, Sendable {
     }
 
     /// Creates a token and its stored form.
-    static func make(_ rights: Rights, expires: Int64? = nil) -> (token: String, kept: NamedToken) {
+    static func make(_ rights: Rights, expires: Int64? = nil, replacing old: NamedToken? = nil) -> (token: String, kept: NamedToken) {
         let token = "\(rights.name).\(makeSecret())"
         var kept = NamedToken(rights, token: Array(token.utf8))
         kept.expires = expires
+        kept.sharedSaltVerifier = old.map { ScramVerifier(password: Array(token.utf8), salt: $0.scramVerifier.salt) }
         return (token, kept)
+    }
+
+    /// Adds a stored `sharedSaltVerifier`. One that Patina did not create is ignored, because the secret works without it.
+    func sharingSalt(by text: String?) -> NamedToken {
+        var token = self
+        token.sharedSaltVerifier = text.flatMap { ScramVerifier($0) }.flatMap { NamedToken(rights, verifier: $0) }?.verifier
+        return token
     }
 
     static func makeSecret() -> String {

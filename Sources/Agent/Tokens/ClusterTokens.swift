@@ -25,7 +25,7 @@ struct StoredSecret: TokenContent {
             let created = json["created"]?.integer, TokenTime.points.contains(created), let lifetime = json["ttl_secs"],
             lifetime.integer.map(TokenTime.periods.contains) ?? lifetime.isNull
         else { return nil }
-        (self.token, self.created, ttl) = (token, created, lifetime.integer)
+        (self.token, self.created, ttl) = (token.sharingSalt(by: json["postgres_verifier"]?.string), created, lifetime.integer)
     }
 }
 
@@ -57,14 +57,14 @@ extension ClusterTokens {
     /// `ttl` is in seconds.
     func create(_ rights: Rights, ttl: Int64?, now: Int64) throws(TokenError) -> Issued {
         let changes = try explaining(rights.name) { () throws(TokenRefusal) in try creation(of: rights.name, now: now) }
-        return try issue(rights, lineage: Self.makeID(), ttl: ttl, now: now, besides: changes)
+        return try issue(rights, replacing: nil, ttl: ttl, now: now, besides: changes)
     }
 
     /// Adds a secret with the same rights, and ends the others after `overlap` seconds. Without `ttl`, the lifetime stays the same.
     func rotate(_ name: String, ttl: Int64?, overlap: Int64, now: Int64) throws(TokenError) -> Issued {
         let end = overlap == 0 ? nil : TokenTime.after(overlap, from: now)
         let (newest, changes) = try explaining(name) { () throws(TokenRefusal) in try rotation(of: name, ending: end, now: now) }
-        return try issue(newest.token.rights, lineage: newest.lineage, ttl: ttl ?? newest.content.ttl, now: now, besides: changes)
+        return try issue(newest.token.rights, replacing: newest, ttl: ttl ?? newest.content.ttl, now: now, besides: changes)
     }
 
     func revoke(_ name: String, now: Int64) throws(TokenError) -> [ClusterRecordChange] {
@@ -88,16 +88,21 @@ extension ClusterTokens {
         }
     }
 
-    private func issue(_ rights: Rights, lineage: String, ttl: Int64?, now: Int64, besides: [ClusterRecordChange]) throws(TokenError)
+    private func issue(_ rights: Rights, replacing old: Secret?, ttl: Int64?, now: Int64, besides: [ClusterRecordChange]) throws(TokenError)
         -> Issued
     {
-        let (token, kept) = NamedToken.make(rights, expires: ttl.map { TokenTime.after($0, from: now) })
+        let (token, kept) = NamedToken.make(rights, expires: ttl.map { TokenTime.after($0, from: now) }, replacing: old?.token)
+        let lineage = old?.lineage ?? Self.makeID()
         let own: [JSONValue.Member] = [
             .init("version", .integer(StoredSecret.version)), .init("verifier", .string("\(kept.verifier)")),
             .init("created", .integer(now)),
             .init("ttl_secs", ttl.map { .integer($0) } ?? .null),
         ]
-        let value = JSONValue.object(own + TokenGrant(kept).members.filter { $0.key != "expires" }).json()
+        let members = own + TokenGrant(kept).members.filter { $0.key != "expires" }
+        let shared = kept.sharedSaltVerifier.map { [JSONValue.Member("postgres_verifier", .string("\($0)"))] } ?? []
+        var value = JSONValue.object(members + shared).json()
+        // A token whose rights only just fit must still be rotatable.
+        if value.count > ClusterRecord.valueByteLimit { value = JSONValue.object(members).json() }
         guard value.count <= ClusterRecord.valueByteLimit else {
             throw TokenError(
                 "the rights of a cluster token may take \(ClusterRecord.valueByteLimit) bytes: list fewer tables, or use \"*\"")

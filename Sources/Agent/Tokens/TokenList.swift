@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaProtocol
 import PatinaStore
 import PatinaTOML
 
@@ -37,8 +38,9 @@ struct TokenList: Sendable {
         self.file = file
         do throws(ParseError) {
             let all = try Self.tokens(in: text)
-            tokens = all.map(\.current)
-            replaced = all.compactMap(\.previous)
+            let shared = Self.sharedSaltVerifiers(in: text)
+            tokens = all.map(\.current).map { $0.sharingSalt(by: shared[Self.fingerprint($0)]) }
+            replaced = all.compactMap(\.previous).map { $0.sharingSalt(by: shared[Self.fingerprint($0)]) }
         } catch {
             throw TokenError("\(file):\(error.line): \(NamedToken.withoutSecrets(error.reason))")
         }
@@ -54,6 +56,20 @@ struct TokenList: Sendable {
 
         init(_ line: Int, _ reason: String) { (self.line, self.reason) = (line, reason) }
     }
+
+    /// Earlier releases reject unknown keys, and hosts may share one file, so a `sharedSaltVerifier` is stored in a comment:
+    /// `# postgres FINGERPRINT VERIFIER`. Returns these verifiers by fingerprint.
+    private static func sharedSaltVerifiers(in text: String) -> [String: String] {
+        var all: [String: String] = [:]
+        for line in text.split(whereSeparator: \.isNewline) {
+            let words = line.drop { $0 != "#" }.split(separator: " ", maxSplits: 4)
+            if words.count >= 4, words[1] == "postgres" { all[String(words[2])] = String(words[3]) }
+        }
+        return all
+    }
+
+    /// Ties such a comment to its secret, so that one left behind by a manual edit keeps no old secret valid.
+    private static func fingerprint(_ token: NamedToken) -> String { hexadecimalString(token.verifier.storedKey.prefix(8)) }
 
     private static func tokens(in text: String) throws(ParseError) -> [Secrets] {
         let document: TOMLTable
@@ -158,7 +174,7 @@ struct TokenList: Sendable {
         }
         old.expires = min(old.expires ?? .max, TokenTime.after(overlap, from: now))
         let previous = overlap == 0 || old.isExpired(at: now) ? nil : old
-        let (token, new) = NamedToken.make(old.rights, expires: ttl.map { TokenTime.after($0, from: now) })
+        let (token, new) = NamedToken.make(old.rights, expires: ttl.map { TokenTime.after($0, from: now) }, replacing: previous)
         // Replace the lines of the secrets where they are, to preserve the comments.
         var (lines, isInside) = ([String](), false)
         for line in text.split(separator: "\n", omittingEmptySubsequences: false) {
@@ -209,7 +225,8 @@ struct TokenList: Sendable {
         var lines: [String] = []
         for (prefix, secret) in [("", Optional(token)), ("previous_", previous)] {
             guard let secret else { continue }
-            lines.append("\(prefix)verifier = \"\(secret.verifier)\"")
+            let comment = secret.sharedSaltVerifier.map { " # postgres \(fingerprint(secret)) \($0)" } ?? ""
+            lines.append("\(prefix)verifier = \"\(secret.verifier)\"\(comment)")
             if let expires = secret.expires { lines.append("\(prefix)expires = \(TokenTime.text(expires))") }
         }
         return lines

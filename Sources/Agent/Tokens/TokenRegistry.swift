@@ -107,10 +107,16 @@ final class TokenRegistry: TokenSource {
         return verdict ? entry : nil
     }
 
-    /// SCRAM offers one salt for a name, so only the newest secret works with it.
-    func credential(named name: String) -> (verifier: ScramVerifier, bearer: TokenBearer)? {
+    func scramVerifier(named name: String) -> ScramVerifier? {
         let now = clock()
-        return entries.withLock { $0[name] }?.first { $0.isValid(at: now) }.map { ($0.token.verifier, $0.bearer) }
+        return entries.withLock { $0[name] }?.first { $0.isValid(at: now) }?.token.scramVerifier
+    }
+
+    func bearer(named name: String, where isProved: (ScramVerifier) -> Bool) -> TokenBearer? {
+        let now = clock()
+        let entry = entries.withLock { $0[name] }?.first { $0.isValid(at: now) && isProved($0.token.scramVerifier) }
+        entry?.lastUsed.store(now, ordering: .relaxed)
+        return entry?.bearer
     }
 
     /// A token with which the agent's own components call its API with a named token's rights. It works while that token is valid.

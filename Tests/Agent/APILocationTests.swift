@@ -110,7 +110,7 @@ struct APILocationTests {
             let tls = try Self.makeCertificates(directory, validity: .seconds(5 * 86_400))
             let renewals = Mutex(0)
             let keeper = CertificateMonitor(
-                nil, .mutual(server: tls.server, ca: try #require(tls.ca), client: tls.server),
+                .mutual(server: tls.server, ca: try #require(tls.ca), client: tls.server),
                 logger: quietLog.logger(label: "test")
             ) {
                 renewals.withLock { $0 += 1 }
@@ -150,7 +150,7 @@ struct APILocationTests {
                 (.server(old, ca: nil), []),
             ] as [(AgentConfiguration.Security, [String])] {
                 records.withLock { $0 = [] }
-                let keeper = CertificateMonitor(nil, security, logger: logger)
+                let keeper = CertificateMonitor(security, logger: logger)
                 let problems = keeper.problems(at: time(nil))
                 #expect(problems.count == commands.count && zip(problems, commands).allSatisfy { $0.contains($1) }, "\(problems)")
                 for _ in 0..<2 { keeper.check(at: time(nil)) }
@@ -203,8 +203,8 @@ struct APILocationTests {
             let records = Mutex<[Logger.Record]>([])
             let logger = Logger(label: "test") { record in records.withLock { $0.append(record) } }
             let pair = TLSKeyFiles(certificate: tls.server.certificate, key: tls.server.key)
-            let keeper = CertificateMonitor(
-                try ServerIdentity(.init(server: pair)), .server(tls.server, ca: nil), logger: logger)
+            let keeper = CertificateMonitor(.server(tls.server, ca: nil), logger: logger)
+            keeper.watch(try ServerIdentity(.init(server: pair)), of: .api)
             let day = 86_400
             let end = try X509Certificate(pem: try Files.read(tls.server.certificate)).expiration
             for moment in [end - 15 * day, end - 13 * day, end - 13 * day + 3_600, end + 1] { keeper.check(at: moment) }

@@ -41,7 +41,7 @@ package struct CARotation: Sendable {
         if status["completed"]?.keyID != id {
             report("1/4 distributing the new root \(id.short)")
             if try await wait(for: .trust, root) {
-                report("warning: an HTTP API uses the cluster's CA. Its clients need the new root (see --prepare and `patina ca install`)")
+                report("warning: a listener uses the cluster's CA. Its clients need the new root (see --prepare and `patina ca install`)")
             }
             if onlyPrepares { return result(root, isComplete: false, written: []) }
             report("2/4 issuing new intermediate CAs to the signers")

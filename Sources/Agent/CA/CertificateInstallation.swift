@@ -13,8 +13,10 @@ package struct CertificateInstallation {
         if Files.exists(store.folder) { _ = try Files.list(store.folder) }
         let certificates = try store.certificates(roots: store.readCA(for: store.caFile).roots)
         var chains = certificates.filter(\.isRenewed).map { (file: $0.configuredFile, certificate: $0) }
-        if let api = store.api, let shared = store.sharedWithAPI(certificates) { chains.append((api.server.certificate, shared)) }
-        let caFiles = [store.caFile] + (store.api?.ca.map { [$0] } ?? [])
+        for (_, tls) in store.listeners {
+            if let shared = store.shared(with: tls, certificates) { chains.append((tls.server.certificate, shared)) }
+        }
+        let caFiles = [store.caFile] + store.listeners.compactMap(\.tls.ca)
         var (written, skipped) = ([String](), [String]())
         func replaceCertificates(in file: String, by new: [DERCertificate]) throws {
             guard try DERCertificate.list(in: file) != new else { return }

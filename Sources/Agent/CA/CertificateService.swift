@@ -227,10 +227,9 @@ final class CertificateService: Sendable {
             let credentials = CertificateStore.credentials(ca, certificates)
             if credentials != applied ?? ManagedCredentials() { try node.apply(credentials) }
             applied = credentials
-            let apiRoots = store.api?.ca.flatMap { try? DERCertificate.list(in: $0) } ?? []
             let new = View(
                 ca: ca, certificates: certificates, keys: try signerKeys(ca, revocations, now: now),
-                servesAPI: store.sharedWithAPI(certificates) != nil || apiRoots.contains { ca.manages($0) },
+                servesAPI: store.servesClients(ca, certificates),
                 apiRoot: store.rootOfSeparateAPICertificate(ca, certificates))
             log(from: state.withLock { $0.replaceView(by: new) }, to: new)
         }

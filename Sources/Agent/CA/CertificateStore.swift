@@ -33,7 +33,7 @@ struct CertificateStore: Sendable {
     let folder: String
     let caFile: String
     let pairs: [(role: Role, files: AgentConfiguration.KeyPair)]
-    let api: AgentConfiguration.TLS?
+    let listeners: [(section: TLSSection, tls: AgentConfiguration.TLS)]
     let isMutual: Bool
 
     /// Returns nil if gossip has no CA.
@@ -45,7 +45,7 @@ struct CertificateStore: Sendable {
             (caFile, pairs) = (ca, [(.server, server)] + (client.certificate == server.certificate ? [] : [(.client, client)]))
             isMutual = true
         }
-        (folder, api) = (Self.folder(database: configuration.database.path), configuration.api.tls)
+        (folder, listeners) = (Self.folder(database: configuration.database.path), configuration.tlsSections)
     }
 
     /// The name does not begin with the database's, so that removing `state.db*` keeps the host's certificates.
@@ -54,7 +54,7 @@ struct CertificateStore: Sendable {
     private static func stateFile(in folder: String) -> String { "\(folder)/ca_state" }
     private static func keyFile(root: PublicKeyID, in folder: String) -> String { "\(folder)/signer-\(root).key" }
     private var rootsFile: String { "\(folder)/\(Certificates.caCertificateFile)" }
-    private var apiRootsFile: String { "\(folder)/api_\(Certificates.caCertificateFile)" }
+    private func rootsFile(of section: TLSSection) -> String { "\(folder)/\(section.name)_\(Certificates.caCertificateFile)" }
     private func renewedFile(_ role: Role) -> String { "\(folder)/\(role)_cert.pem" }
 
     private func write(_ bytes: [UInt8], to path: String, mode: mode_t = 0o644) throws(CertificateError) {
@@ -81,10 +81,12 @@ struct CertificateStore: Sendable {
 
     func save(_ ca: ClusterCA) throws(CertificateError) { try write(ca.bytes, to: Self.stateFile(in: folder)) }
 
-    /// Writes the roots in effect as PEM files, for the HTTP API and its clients.
+    /// Writes the roots in effect as PEM files, for the listeners and their clients.
     func writeRoots(of ca: ClusterCA) throws {
         var bundles = [(ca, rootsFile)]
-        if let file = api?.ca, let other = try? readCA(for: file) { bundles.append((other, apiRootsFile)) }
+        for (section, tls) in listeners {
+            if let file = tls.ca, let other = try? readCA(for: file) { bundles.append((other, rootsFile(of: section))) }
+        }
         for (ca, file) in bundles where ca.roots != ca.configured || Files.exists(file) { try write(ca.roots.flatMap(\.pem), to: file) }
     }
 
@@ -117,16 +119,24 @@ struct CertificateStore: Sendable {
         Array("# Renews the certificate \(PublicKeyID(bytes: Crypto.sha256(configured.der).prefix(16))?.description ?? "")\n".utf8)
     }
 
-    /// The gossip certificate that `[api.tls]` uses too.
-    func sharedWithAPI(_ certificates: [HostCertificate]) -> HostCertificate? {
-        guard let api, let leaf = (try? DERCertificate.list(in: api.server.certificate))?.first else { return nil }
+    /// The gossip certificate that a listener uses too.
+    func shared(with tls: AgentConfiguration.TLS, _ certificates: [HostCertificate]) -> HostCertificate? {
+        guard let leaf = (try? DERCertificate.list(in: tls.server.certificate))?.first else { return nil }
         return certificates.first { $0.leaf.key == leaf.key && $0.leaf.names == leaf.names }
+    }
+
+    /// Whether a rotation affects the clients of a listener.
+    func servesClients(_ ca: ClusterCA, _ certificates: [HostCertificate]) -> Bool {
+        listeners.contains { _, tls in
+            shared(with: tls, certificates) != nil || tls.ca.flatMap { try? DERCertificate.list(in: $0) }?.contains(where: ca.manages) == true
+        }
     }
 
     /// The cluster's root through which `api.tls.ca_file` verifies an API certificate that signers do not renew. Once that root is
     /// retired, commands can no longer reach the API.
     func rootOfSeparateAPICertificate(_ ca: ClusterCA, _ certificates: [HostCertificate]) -> PublicKeyID? {
-        guard let api, let file = api.ca, sharedWithAPI(certificates) == nil, let roots = try? readCA(for: file).roots,
+        guard let api = listeners.first(where: { $0.section == .api })?.tls, let file = api.ca, shared(with: api, certificates) == nil,
+ let roots = try? readCA(for: file).roots,
             let chain = try? DERCertificate.list(in: api.server.certificate), let root = CertificatePath(chain, roots: roots)?.root
         else { return nil }
         return ca.manages(root) ? root.key : nil
@@ -150,23 +160,26 @@ struct CertificateStore: Sendable {
     }
 
     /// Replaces the configured paths by those of the files in effect.
-    fileprivate func resolve(_ configured: AgentConfiguration.Security) -> (AgentConfiguration.Security, AgentConfiguration.TLS?) {
-        guard Files.exists(folder), let ca = try? readCA(for: caFile) else { return (configured, api) }
+    fileprivate func resolve(_ configured: AgentConfiguration) -> AgentConfiguration {
+        guard Files.exists(folder), let ca = try? readCA(for: caFile) else { return configured }
         let certificates = (try? certificates(roots: ca.roots)) ?? []
         func pair(_ pair: AgentConfiguration.KeyPair) -> AgentConfiguration.KeyPair {
             .init(certificate: certificates.first { $0.configuredFile == pair.certificate }?.file ?? pair.certificate, key: pair.key)
         }
         let roots = ca.roots != ca.configured && Files.exists(rootsFile) ? rootsFile : caFile
-        var api = api
-        if let shared = sharedWithAPI(certificates), shared.isRenewed { api?.server.certificate = shared.file }
-        if let file = api?.ca, let other = try? readCA(for: file), other.roots != other.configured, Files.exists(apiRootsFile) {
-            api?.ca = apiRootsFile
+        var result = configured
+        for (section, tls) in listeners {
+            if let own = shared(with: tls, certificates), own.isRenewed { result[section]?.server.certificate = own.file }
+            if let file = tls.ca, let other = try? readCA(for: file), other.roots != other.configured, Files.exists(rootsFile(of: section)) {
+                result[section]?.ca = rootsFile(of: section)
+            }
         }
-        switch configured {
-        case .plaintext: return (configured, api)
-        case .server(let server, _): return (.server(pair(server), ca: roots), api)
-        case .mutual(let server, _, let client): return (.mutual(server: pair(server), ca: roots, client: pair(client)), api)
+        switch configured.gossip.security {
+        case .plaintext: break
+        case .server(let server, _): result.gossip.security = .server(pair(server), ca: roots)
+        case .mutual(let server, _, let client): result.gossip.security = .mutual(server: pair(server), ca: roots, client: pair(client))
         }
+        return result
     }
 
     // MARK: A signer's keys
@@ -204,20 +217,15 @@ struct CertificateStore: Sendable {
 
 extension AgentConfiguration {
     /// This configuration with the paths of the certificates and roots in effect, which renewals and rotations change. Blocks.
-    package var withEffectiveCertificates: AgentConfiguration {
-        guard let store = CertificateStore(self) else { return self }
-        var result = self
-        (result.gossip.security, result.api.tls) = store.resolve(gossip.security)
-        return result
-    }
+    package var withEffectiveCertificates: AgentConfiguration { CertificateStore(self)?.resolve(self) ?? self }
 
     /// `api` for clients of this agent. They find the certificates in effect for as long as they run. Blocks.
     package var apiForClients: API {
         guard api.tls != nil, let store = CertificateStore(self) else { return api }
         var result = api
-        result.tls = store.resolve(gossip.security).1
-        result.tls?.renewed = RenewedTLSFiles { [security = gossip.security] in
-            let tls = store.resolve(security).1
+        result.tls = store.resolve(self).api.tls
+        result.tls?.renewed = RenewedTLSFiles { [self] in
+            let tls = store.resolve(self).api.tls
             let client = tls.flatMap { $0.verifiesClients ? TLSKeyFiles(certificate: $0.server.certificate, key: $0.server.key) : nil }
             return (tls?.ca, client)
         }

@@ -73,9 +73,14 @@ final class CertificateMonitor: Sendable {
         var warnings: [String: time_t] = [:]
     }
 
-    private let identity: ServerIdentity?
+    private struct Listener {
+        let section: TLSSection
+        let identity: ServerIdentity
+        var files: ServerIdentity.Files
+    }
+
     /// The files in effect, which change when the agent renews a certificate itself.
-    private let paths: Mutex<(gossip: GossipFiles, api: ServerIdentity.Files?)>
+    private let paths: Mutex<(gossip: GossipFiles, listeners: [Listener])>
     private var gossip: GossipFiles { paths.withLock { $0.gossip } }
     private let locate: (@Sendable () -> AgentConfiguration)?
     private let reloading = Mutex(())
@@ -87,27 +92,33 @@ final class CertificateMonitor: Sendable {
     /// Reads the certificates of `security`, and blocks while it does.
     ///
     /// - Parameters:
-    ///   - identity: the HTTP API's certificate; nil without TLS.
     ///   - locate: returns the configuration with the paths that are in effect now. It may block.
     ///   - renewGossip: makes new gossip connections use the current files, or throws. It may block.
     init(
-        _ identity: ServerIdentity?, _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays,
+        _ security: AgentConfiguration.Security, noticeDays: Int = AgentConfiguration.defaultCertificateDays,
         logger: Logger, renewGossip: @escaping @Sendable () throws -> Void = {}, locate: (@Sendable () -> AgentConfiguration)? = nil
     ) {
-        self.identity = identity
         self.noticeDays = noticeDays
         self.logger = logger
         self.renewGossip = renewGossip
         self.locate = locate
         let gossip = GossipFiles(security)
-        paths = Mutex((gossip, identity?.files))
+        paths = Mutex((gossip, []))
         state = Monitor(State(gossip: gossip.read()))
         checkCertificates()
     }
 
+    /// Keeps a listener's certificate and roots up to date, and reports their expiry. Call it before `start`. Blocks.
+    func watch(_ identity: ServerIdentity, of section: TLSSection) {
+        reloading.withLock { _ in
+            paths.withLock { $0.listeners.append(Listener(section: section, identity: identity, files: identity.files)) }
+            checkCertificates()
+        }
+    }
+
     /// Polls the files on a thread of its own until `stop`.
     func start() {
-        guard identity != nil || !gossip.certificates.isEmpty else { return }
+        guard paths.withLock({ !$0.listeners.isEmpty }) || !gossip.certificates.isEmpty else { return }
         startThread(named: "patina-certs") { [self] in
             while true {
                 check(at: time(nil))
@@ -135,15 +146,21 @@ final class CertificateMonitor: Sendable {
     private func reloadFiles(isAsked: Bool) -> ReloadResult {
         var result = ReloadResult()
         if let located = locate?() {
-            paths.withLock { $0 = (GossipFiles(located.gossip.security), located.api.tls.map { ServerIdentity.Files($0) }) }
+            paths.withLock { paths in
+                paths.gossip = GossipFiles(located.gossip.security)
+                for (index, listener) in paths.listeners.enumerated() {
+                    if let tls = located[listener.section] { paths.listeners[index].files = ServerIdentity.Files(tls) }
+                }
+            }
         }
-        if let identity, let files = paths.withLock({ $0.api }) {
+        for listener in paths.withLock({ $0.listeners }) {
+            let section = listener.section
             do throws(TLSFault) {
-                if try identity.reload(from: files) {
-                    result.changes.append("reloaded the certificate of the HTTP API for new connections")
+                if try listener.identity.reload(from: listener.files) {
+                    result.changes.append("reloaded the certificate of \(section.listener) for new connections")
                 }
             } catch {
-                result.errors.append("the certificate files of [api.tls] cannot be used; the previous ones remain in use: \(error)")
+                result.errors.append("the certificate files of [\(section.key)] cannot be used; the previous ones remain in use: \(error)")
             }
         }
         let files = gossip.read()
@@ -176,12 +193,13 @@ final class CertificateMonitor: Sendable {
         let own = gossip.certificates.compactMap { file($0.key, $0.path) }
         let ca = gossip.ca.flatMap { file("gossip.tls.ca_file", $0) }
         var watched = own.compactMap { WatchedCertificate($0, ca: ca, now: now) }
-        if let identity, let files = paths.withLock({ $0.api }) {
-            let api = Certificate(key: "api.tls.cert_file", path: files.server.certificate, content: identity.certificate)
-            let apiCA = files.ca.flatMap { path in
-                (try? CertificateFiles.read(path)).map { Certificate(key: "api.tls.ca_file", path: path, content: $0) }
+        for listener in paths.withLock({ $0.listeners }) {
+            let (key, files) = (listener.section.key, listener.files)
+            let presented = Certificate(key: "\(key).cert_file", path: files.server.certificate, content: listener.identity.certificate)
+            let trusted = files.ca.flatMap { path in
+                (try? CertificateFiles.read(path)).map { Certificate(key: "\(key).ca_file", path: path, content: $0) }
             }
-            if let certificate = WatchedCertificate(api, ca: apiCA ?? ca, now: now) { watched.append(certificate) }
+            if let certificate = WatchedCertificate(presented, ca: trusted ?? ca, now: now) { watched.append(certificate) }
         }
         // In Corrosion's dialect the program creates certificates without the member name itself, and they work.
         let needsName = gossip.areVerified && Dialect.current == .patina

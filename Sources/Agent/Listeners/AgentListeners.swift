@@ -51,16 +51,15 @@ struct AgentListeners: Sendable {
         let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent"))
         let joining = ca?.serveJoining(configuration)
         let effective = configuration.withEffectiveCertificates
-        let identity = try identity(effective.api.tls)
-        identity?.refuseClients { node.revocations.bars($0, issuers: $1) }
         let certificates = CertificateMonitor(
-            identity, effective.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")
+            effective.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")
         ) {
             try QUICSecurity(configuration.gossip.security).renew()
         } locate: {
             ca?.refresh()
             return configuration.withEffectiveCertificates
         }
+        let identity = try certificates.openIdentity(of: .api, configuration, node: node)
         let name = configuration.gossip.knownName
         let discovery = NodeDiscoveryHost(node, host: name, logger: log.logger(label: "patina.services")) { node.report($0) }
         let registry = ServiceRegistry(
@@ -131,15 +130,6 @@ struct AgentListeners: Sendable {
 
     /// Adds failing templates to this host's health problems. Templates start after the API that they query.
     func report(_ started: AgentTemplates) { templates.withLock { $0 = started } }
-
-    private static func identity(_ tls: AgentConfiguration.TLS?) throws(AgentError) -> ServerIdentity? {
-        guard let tls else { return nil }
-        do throws(TLSFault) {
-            return try ServerIdentity(.init(tls))
-        } catch {
-            throw .configuration(key: "api.tls", reason: error.description)
-        }
-    }
 
     /// Reloads the configuration, tokens, schema files and certificates like `patina reload`, and logs the outcome.
     func reload(_ logger: Logger) async {

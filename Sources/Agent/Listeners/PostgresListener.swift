@@ -35,8 +35,8 @@ struct PostgresListener: FrontEndListener {
             return nil
         }
         var addresses: [Address] = []
-        for listener in configuration.postgres.listeners {
-            do throws(AgentError) { addresses.append(try listen(listener, on: server, context)) } catch {
+        for (index, listener) in configuration.postgres.listeners.enumerated() {
+            do throws(AgentError) { addresses.append(try listen(listener, .postgres(index), on: server, context)) } catch {
                 problems.append("the PostgreSQL port at \(listener.address) is closed: \(error)")
             }
         }
@@ -44,7 +44,7 @@ struct PostgresListener: FrontEndListener {
     }
 
     private static func listen(
-        _ listener: PostgresConfiguration.Listener, on server: PostgresServer, _ context: ListenerContext
+        _ listener: PostgresConfiguration.Listener, _ section: TLSSection, on server: PostgresServer, _ context: ListenerContext
     ) throws(AgentError) -> Address {
         let api = context.configuration.api
         let verifiesClients = (listener.tls ?? api.tls)?.verifiesClients == true
@@ -60,14 +60,7 @@ struct PostgresListener: FrontEndListener {
         endpoint.maximumConnections = listener.maximumConnections
         if let timeout = listener.leaseTimeout { endpoint.leaseTimeout = timeout }
         if !listener.isAnonymous { (endpoint.sharedToken, endpoint.namedTokens) = (api.bearerToken, context.tokens) }
-        endpoint.identity = context.identity
-        if let tls = listener.tls {
-            do throws(TLSFault) { endpoint.identity = try ServerIdentity(.init(tls)) } catch {
-                throw .configuration(key: "api.pg.tls", reason: error.description)
-            }
-            endpoint.identity?.refuseClients { [node = context.node] in node.revocations.bars($0, issuers: $1) }
-            endpoint.reloadsIdentity = true
-        }
+        endpoint.identity = try context.certificates.openIdentity(of: section, context.configuration, node: context.node) ?? context.identity
         endpoint.requiresTLS = listener.requiresTLS || verifiesClients
         guard endpoint.identity != nil || !endpoint.requiresTLS else {
             throw .configuration(key: "api.pg.require_tls", reason: "there is no certificate: add [api.pg.tls] or [api.tls]")

@@ -130,7 +130,7 @@ extension PrometheusMetric {
     private static let ofResources: [PrometheusMetric] = [
         PrometheusMetric(
             "patina_certificate_days_left", by: ["use"],
-            "days until a certificate or a CA of its chain expires, negative once it has: `gossip`, `gossip_client`, `api`"
+            "days until a certificate or a CA of its chain expires, negative once it has: `gossip`, `gossip_client`, `api`, `api_pg`"
         ) { facts in facts.certificates.map { Series($0.use, is: (Double($0.seconds) / 0.864).rounded() / 100_000) } },
         PrometheusMetric(
             "patina_ca_days_left", by: ["use"], "days until the root or an intermediate CA of that certificate expires"

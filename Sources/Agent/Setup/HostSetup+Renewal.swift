@@ -12,11 +12,8 @@ extension HostSetup {
     package static func renew(
         _ configuration: AgentConfiguration, by invitation: Invitation, dropsNames: Bool
     ) throws -> [AgentConfiguration.KeyPair] {
-        let (member, client, trustFile): (AgentConfiguration.KeyPair, AgentConfiguration.KeyPair?, String)
-        switch configuration.gossip.security {
-        case .mutual(let pair, let file, let caller): (member, client, trustFile) = (pair, caller, file)
-        case .server(let pair, let file?): (member, client, trustFile) = (pair, nil, file)
-        case .plaintext, .server(_, nil): throw SetupError("this host has no CA-issued certificate: run `patina init join` to get one")
+        guard let member = configuration.gossip.security.keyPairs.first, let trustFile = configuration.gossip.security.caFile else {
+            throw SetupError("this host has no CA-issued certificate: run `patina init join` to get one")
         }
         let own = configuration.gossip.external ?? configuration.gossip.bind
         guard own.isUnspecified ? invitation.address.isOfThisMachine : own.host == invitation.address.host else {
@@ -26,15 +23,7 @@ extension HostSetup {
             // A missing key file does not show which user the agent runs as.
             _ = try CertificateFiles.read(member.key)
 
-            // The new certificate is valid for both roles. A separate API pair must be replaced too if it shares a file.
-            var pairs = [member]
-            if let client, client != member { pairs.append(client) }
-            let api = configuration.api.tls.flatMap { $0.server.sharesFile(with: pairs) ? $0 : nil }
-            if let api, !pairs.contains(api.server) {
-                try demandSameCertificate(api.server, as: pairs)
-                pairs.append(api.server)
-            }
-
+            let pairs = try replacedPairs(of: configuration)
             let intermediates = KeyFile.parts(of: invitation.caCertificates).map(\.bytes)
                 .filter { (try? X509Certificate(pem: $0))?.isSelfIssued == false }
             let replacement = try KeyPairReplacement(invitation.member, for: pairs, issuers: intermediates, trustFile: trustFile)
@@ -47,23 +36,43 @@ extension HostSetup {
                 throw SetupError("the invitation cannot be used with \(trustFile), because \(rejection)")
             }
             guard let chain = validity, chain.isTrusted else {
-                throw SetupError("the invitation is for another cluster: its CA is not in \(trustFile)")
+                throw SetupError(
+                    "the invitation is for another cluster: its CA is not in \(trustFile). If this host has missed a CA rotation, run "
+                        + "`patina init join` with a join token")
             }
             if let problem = chain.dateProblem(at: now) {
                 throw SetupError("the invitation cannot be used with \(trustFile), because \(problem)")
             }
             if !dropsNames { try demandNames(of: pairs, in: invitation) }
-            try replacement.check(QUICSecurity(configuration.gossip.security), naming: member.certificate)
-            if let api {
-                let files = TLSKeyFiles(certificate: api.server.certificate, key: api.server.key)
-                do throws(TLSFault) {
-                    try ServerIdentity.check(.init(server: files, ca: api.ca), replacing: replacement.files)
-                } catch {
-                    throw KeyPairReplacement.refusal(files.certificate, because: error)
-                }
-            }
+            try demandLoadable(configuration, pairs, replacing: replacement.files)
             try replacement.write()
             return pairs
+        }
+    }
+
+    /// The pairs that get a new member certificate. It is valid for both gossip roles, and a listener's pair must be replaced too if it
+    /// shares a file.
+    static func replacedPairs(of configuration: AgentConfiguration) throws -> [AgentConfiguration.KeyPair] {
+        var pairs: [AgentConfiguration.KeyPair] = []
+        for pair in configuration.gossip.security.keyPairs where !pairs.contains(pair) { pairs.append(pair) }
+        for (section, tls) in configuration.tlsSections where tls.server.sharesFile(with: pairs) && !pairs.contains(tls.server) {
+            try demandSameCertificate(tls.server, of: section, as: pairs)
+            pairs.append(tls.server)
+        }
+        return pairs
+    }
+
+    /// Throws unless gossip and the listeners with these pairs could load their files with the new content, which is given by path.
+    static func demandLoadable(
+        _ configuration: AgentConfiguration, _ pairs: [AgentConfiguration.KeyPair], replacing files: [String: [UInt8]]
+    ) throws(CertificateError) {
+        do { try QUICSecurity(configuration.gossip.security).check(replacing: files) } catch {
+            throw KeyPairReplacement.refusal(pairs[0].certificate, because: error)
+        }
+        for (_, tls) in configuration.tlsSections where pairs.contains(tls.server) {
+            do throws(TLSFault) { try ServerIdentity.check(.init(tls), replacing: files) } catch {
+                throw KeyPairReplacement.refusal(tls.server.certificate, because: error)
+            }
         }
     }
 
@@ -85,15 +94,15 @@ extension HostSetup {
                 + "\(invitation.address)\(lost.map { " --name \(shellWord($0))" }.joined())`, or pass --drop-names")
     }
 
-    /// An invitation cannot replace a certificate that was issued separately for the API, such as one from a public CA.
-    private static func demandSameCertificate(_ api: AgentConfiguration.KeyPair, as pairs: [AgentConfiguration.KeyPair]) throws {
+    /// An invitation cannot replace a certificate that was issued separately for a listener, such as one from a public CA.
+    private static func demandSameCertificate(_ api: AgentConfiguration.KeyPair, of section: TLSSection, as pairs: [AgentConfiguration.KeyPair]) throws {
         func leaf(_ pair: AgentConfiguration.KeyPair) throws -> X509Certificate? {
             try CertificateFiles.certificates(in: pair.certificate).first.flatMap { try? X509Certificate(pem: $0) }
         }
         guard let own = try leaf(api), try !pairs.contains(where: { try leaf($0)?.isSame(as: own) == true }) else { return }
         throw SetupError(
-            "the certificate \(api.certificate) of [api.tls] needs the old key, which a renewal removes: copy \(api.key) to a file of its "
-                + "own, and name that file in api.tls.key_file")
+            "the certificate \(api.certificate) of [\(section.key)] needs the old key, which a renewal removes: copy \(api.key) to a "
+                + "file of its own, and name that file in \(section.key).key_file")
     }
 }
 

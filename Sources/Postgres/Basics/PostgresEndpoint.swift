@@ -24,8 +24,6 @@ package struct PostgresEndpoint: Sendable {
     package var namedTokens: (any TokenSource)?
     /// Nil if the listener does not offer TLS.
     package var identity: ServerIdentity?
-    /// The server watches the certificate files, because nothing else uses them.
-    package var reloadsIdentity = false
     package var requiresTLS = false
 
     package init(address: Address) { self.address = address }

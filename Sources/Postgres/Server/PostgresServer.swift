@@ -18,15 +18,12 @@ package final class PostgresServer: @unchecked Sendable {
         let passwords: PasswordCheck
         var acceptor: Acceptor?
         var sessions: [SessionControl] = []
-        /// The last failure to reload the certificate, which is logged only once.
-        let reloadFailure = Monitor<String?>(nil)
 
         init(_ endpoint: PostgresEndpoint) { (self.endpoint, passwords) = (endpoint, PasswordCheck(endpoint)) }
     }
 
     /// How often sessions are checked for lost clients and revoked certificates.
     private static let reviewInterval = Duration.seconds(1)
-    private static let reloadInterval = Duration.seconds(30)
 
     private let loop: EventLoop
     private let shared: SharedSessionState
@@ -90,7 +87,6 @@ package final class PostgresServer: @unchecked Sendable {
         }
         listener.acceptor?.makeSpace = { [self] in startups.first?.close() != nil }
         listeners.append(listener)
-        if endpoint.reloadsIdentity { scheduleReload(of: listener) }
     }
 
     private func connected(_ descriptor: CInt, to listener: Listener) {
@@ -174,22 +170,6 @@ package final class PostgresServer: @unchecked Sendable {
         if let reason = session.socket.tls?.rejection { return PostgresError("28000", "terminating connection: \(reason)") }
         guard let since = session.busySince, .now - since > reviewInterval, session.socket.hasHungUp else { return nil }
         return .disconnected
-    }
-
-    private func scheduleReload(of listener: Listener) {
-        loop.schedule(after: Self.reloadInterval) { [self] in
-            scheduleReload(of: listener)
-            _ = SessionThread.start { [identity = listener.endpoint.identity, last = listener.reloadFailure, logger = shared.logger] in
-                var failure: String?
-                do throws(TLSFault) {
-                    if try identity?.reload() == true { logger.notice("reloaded the certificate of [api.pg.tls] for new connections") }
-                } catch {
-                    failure = "the certificate files of [api.pg.tls] cannot be used; the previous ones remain in use: \(error)"
-                }
-                if let failure, last.withLock({ $0 != failure }) { logger.warning("\(failure)") }
-                last.withLock { $0 = failure }
-            }
-        }
     }
 
     // MARK: On a session's thread

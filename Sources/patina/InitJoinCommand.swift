@@ -15,7 +15,10 @@ struct InitJoin: ParsableCommand {
 
             With a token, the host verifies the cluster, creates its key, and gets a certificate, the schema files and the cluster's \
             settings from a signer. As root under systemd, and without --config, the command then starts the agent and waits until it is \
-            ready. Otherwise it prints the command that starts it. On a host that has already joined, it changes no files.
+            ready. Otherwise it prints the command that starts it.
+
+            On a host that has already joined, it changes no files if a member accepts the host's credentials. Otherwise it replaces the \
+            certificate and the CAs, and keeps the key and the database. It fails if no member answers.
             """)
 
     @Option(help: ArgumentHelp("The output of `patina join-token create`, or - for standard input.", valueName: "token"))

@@ -148,6 +148,23 @@ struct JoinTests {
         }
     }
 
+    @Test("joining: the signer's own word counts only if no member that is still in the cluster answers")
+    func confirmation() async throws {
+        let (removed, member) = (try CAKey.makeRoot(generation: 1, now: time(nil)), try CAKey.makeRoot(generation: 1, now: time(nil)))
+        func isConfirmed(_ answers: MembershipProbe.Answer..., signerIsUp: Bool = true) async -> Bool {
+            let probe = MembershipProbe { address, keys in
+                guard address == Self.signer else { return answers[Int(address.port)] }
+                return signerIsUp ? .accepted(isRevoked: keys == [removed.certificate.key]) : .unanswered("down")
+            }
+            let others = answers.indices.map { Address(ipv4: 0x0A00_0002, port: UInt16($0)) }
+            return await probe.objection(toGrantOf: Self.signer, members: [Self.signer] + others) == nil
+        }
+        #expect(await isConfirmed(.unanswered("down"), .untrusted("expired"), .refused("removed", key: removed.certificate.key)))
+        #expect(await isConfirmed(.accepted(isRevoked: false), signerIsUp: false))
+        #expect(await !isConfirmed(.unanswered("down"), .refused("revoked", key: member.certificate.key)))
+        #expect(await !isConfirmed(.unanswered("down"), signerIsUp: false))
+    }
+
     @Test("join responses: file names and settings pass only by allow list")
     func allowLists() throws {
         func read(_ grant: JoinGrant) throws -> JoinResponse {

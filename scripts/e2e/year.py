@@ -15,6 +15,7 @@ import threading
 import time
 
 from support import SCHEMA, Failure, InitAgent, Workspace, check, check_equal, members_alive, run, wait_until
+from year_psql import ReconnectingPsql
 
 LIFETIME = 30
 EPHEMERAL_HOSTS = 30
@@ -204,6 +205,7 @@ def year(workspace, previous):
     ash.cli("ca", "add-signer", birch.name)
     # Both tokens have to outlive the CA and the signer that issued them.
     token, ephemeral_token = create_token(ash), create_token(ash, "--ephemeral")
+    psql = ReconnectingPsql(cedar)
     settle(hosts)
 
     wait_until(lambda: all(len(host.certificates) >= 3 for host in hosts), 4 * LIFETIME, "every host has renewed three times", 1)
@@ -250,6 +252,7 @@ def year(workspace, previous):
         host.cli("status", "--check")
     check(all(len(host.certificates) > count for host, count in renewals.items()), "no renewal after the first signer was lost")
     step(f"all five hosts have all {len(wanted)} acknowledged writes, and `status --check` passes")
+    step(psql.finish())
 
 
 def main():

@@ -16,7 +16,7 @@ package struct CertificateInstallation {
         for (_, tls) in store.listeners {
             if let shared = store.shared(with: tls, certificates) { chains.append((tls.server.certificate, shared)) }
         }
-        let caFiles = [store.caFile] + store.listeners.compactMap(\.tls.ca)
+        let caFiles = [store.caFile] + store.listeners.compactMap(\.tls.ca).filter(Files.exists)
         var (written, skipped) = ([String](), [String]())
         func replaceCertificates(in file: String, by new: [DERCertificate]) throws {
             guard try DERCertificate.list(in: file) != new else { return }

@@ -79,6 +79,13 @@ struct CertificateStore: Sendable {
         }
     }
 
+    /// Whether a state is stored that has to do with none of these roots.
+    func hasState(unrelatedTo roots: [DERCertificate]) -> Bool {
+        guard let bytes = try? CertificateFiles.read(Self.stateFile(in: folder)), let ca = try? ClusterCA(bytes: bytes, configured: roots)
+        else { return false }
+        return ca.grants.isEmpty && ca.learned.isEmpty
+    }
+
     func save(_ ca: ClusterCA) throws(CertificateError) { try write(ca.bytes, to: Self.stateFile(in: folder)) }
 
     /// Writes the roots in effect as PEM files, for the listeners and their clients.
@@ -115,6 +122,15 @@ struct CertificateStore: Sendable {
         try write(Self.header(replacing: old.configured) + renewed.pem, to: renewedFile(old.role))
     }
 
+    /// Makes the configured certificates take effect, whatever their dates.
+    func removeRenewedCertificates() {
+        // The agent's user owns the state directory, and must not be able to choose what root deletes.
+        let directory = open(folder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+        guard directory >= 0 else { return }
+        for (role, _) in pairs { unlinkat(directory, Files.name(of: renewedFile(role)), 0) }
+        close(directory)
+    }
+
     private static func header(replacing configured: DERCertificate) -> [UInt8] {
         Array("# Renews the certificate \(PublicKeyID(bytes: Crypto.sha256(configured.der).prefix(16))?.description ?? "")\n".utf8)
     }
@@ -128,7 +144,8 @@ struct CertificateStore: Sendable {
     /// Whether a rotation affects the clients of a listener.
     func servesClients(_ ca: ClusterCA, _ certificates: [HostCertificate]) -> Bool {
         listeners.contains { _, tls in
-            shared(with: tls, certificates) != nil || tls.ca.flatMap { try? DERCertificate.list(in: $0) }?.contains(where: ca.manages) == true
+            shared(with: tls, certificates) != nil
+                || tls.ca.flatMap { try? DERCertificate.list(in: $0) }?.contains(where: ca.manages) == true
         }
     }
 
@@ -136,7 +153,7 @@ struct CertificateStore: Sendable {
     /// retired, commands can no longer reach the API.
     func rootOfSeparateAPICertificate(_ ca: ClusterCA, _ certificates: [HostCertificate]) -> PublicKeyID? {
         guard let api = listeners.first(where: { $0.section == .api })?.tls, let file = api.ca, shared(with: api, certificates) == nil,
- let roots = try? readCA(for: file).roots,
+            let roots = try? readCA(for: file).roots,
             let chain = try? DERCertificate.list(in: api.server.certificate), let root = CertificatePath(chain, roots: roots)?.root
         else { return nil }
         return ca.manages(root) ? root.key : nil
@@ -170,7 +187,8 @@ struct CertificateStore: Sendable {
         var result = configured
         for (section, tls) in listeners {
             if let own = shared(with: tls, certificates), own.isRenewed { result[section]?.server.certificate = own.file }
-            if let file = tls.ca, let other = try? readCA(for: file), other.roots != other.configured, Files.exists(rootsFile(of: section)) {
+            if let file = tls.ca, let other = try? readCA(for: file), other.roots != other.configured, Files.exists(rootsFile(of: section))
+            {
                 result[section]?.ca = rootsFile(of: section)
             }
         }

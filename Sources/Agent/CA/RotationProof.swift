@@ -14,9 +14,9 @@ struct RotationProof: Hashable, Sendable {
     private static let format: UInt8 = 1
 
     /// The root that signed the statement, directly or through a signer.
-    private let sponsor: DERCertificate
-    private let root: DERCertificate
-    private let statement: CAStatement
+    let sponsor: DERCertificate
+    let root: DERCertificate
+    let statement: CAStatement
 
     /// Returns nil unless the statement announces a root, and claims to be from another one among `roots` or from its signer.
     init?(_ statement: CAStatement, roots: [DERCertificate]) {

@@ -60,7 +60,8 @@ struct PostgresListener: FrontEndListener {
         endpoint.maximumConnections = listener.maximumConnections
         if let timeout = listener.leaseTimeout { endpoint.leaseTimeout = timeout }
         if !listener.isAnonymous { (endpoint.sharedToken, endpoint.namedTokens) = (api.bearerToken, context.tokens) }
-        endpoint.identity = try context.certificates.openIdentity(of: section, context.configuration, node: context.node) ?? context.identity
+        endpoint.identity =
+            try context.certificates.openIdentity(of: section, context.configuration, node: context.node) ?? context.identity
         endpoint.requiresTLS = listener.requiresTLS || verifiesClients
         guard endpoint.identity != nil || !endpoint.requiresTLS else {
             throw .configuration(key: "api.pg.require_tls", reason: "there is no certificate: add [api.pg.tls] or [api.tls]")

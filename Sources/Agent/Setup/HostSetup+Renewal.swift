@@ -95,7 +95,9 @@ extension HostSetup {
     }
 
     /// An invitation cannot replace a certificate that was issued separately for a listener, such as one from a public CA.
-    private static func demandSameCertificate(_ api: AgentConfiguration.KeyPair, of section: TLSSection, as pairs: [AgentConfiguration.KeyPair]) throws {
+    private static func demandSameCertificate(
+        _ api: AgentConfiguration.KeyPair, of section: TLSSection, as pairs: [AgentConfiguration.KeyPair]
+    ) throws {
         func leaf(_ pair: AgentConfiguration.KeyPair) throws -> X509Certificate? {
             try CertificateFiles.certificates(in: pair.certificate).first.flatMap { try? X509Certificate(pem: $0) }
         }

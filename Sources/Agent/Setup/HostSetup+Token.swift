@@ -19,10 +19,12 @@ extension HostSetup {
     }
 
     /// Holds the key between attempts with a single-use token, which works again only for the key that used it.
-    private var pendingKeyFile: String { "\(folder)/joining_key.pem" }
+    var pendingKeyFile: String { "\(folder)/joining_key.pem" }
 
     package func join(_ order: TokenJoin) async throws -> Outcome {
-        if let outcome = try await existingMembership(order) { return outcome }
+        if Files.exists(configurationFile), let host = try HostCredentials(.load(file: configurationFile, environment: [:])) {
+            return try await rejoin(host, order)
+        }
         let given = try order.address?.memberAddress(isLocal: true) ?? listen.flatMap { $0.isUnspecified ? nil : $0 }
         func address(towards signer: Address) throws(SetupError) -> Address {
             guard let own = given ?? Sockets.source(towards: signer) else {
@@ -37,24 +39,10 @@ extension HostSetup {
             return address
         }
         // Find local obstacles before a single-use token is spent.
-        try check(given.map { $0.port == 0 ? Address(high: $0.high, low: $0.low, port: Self.defaultPort) : $0 } ?? Self.defaultAPI)
-        var pending = NewFiles()
-        let key = try order.token.options.contains(.singleUse) ? pendingKey(&pending) : Certificates.makeKey().pem
-
-        var client = JoinClient(order.token, servers: order.servers, timeout: order.timeout)
-        let (grant, signer): (JoinGrant, Address)
-        do {
-            (grant, signer) = try await client.join(key: key) { signer in
-                try [address(towards: signer).host] + (order.address?.names ?? []) + order.names
-            }
-        } catch let error as SetupError
-            where [.joinTokenUsed, .joinTokenRevoked, .joinTokenExpired, .joinTokenForeign, .badRequest].contains(error.code)
-        {
-            pending.rollBack()
-            throw error
-        }
+        let planned = try check(
+            given.map { $0.port == 0 ? Address(high: $0.high, low: $0.low, port: Self.defaultPort) : $0 } ?? Self.defaultAPI)
+        let (grant, signer, key) = try await requestGrant(order, address: address) { try Self.demandNoForeignDatabase(planned, $0) }
         let own = try address(towards: signer)
-        try Self.verify(grant.chain, key: key, roots: grant.roots, address: own)
 
         var setup = self
         if order.token.options.contains(.ephemeral) { setup.settings.append(ConfigurationEntry(enabling: "gossip.ephemeral")) }
@@ -72,6 +60,51 @@ extension HostSetup {
             outcome.notes.append("warning: the signer's schema files are unreadable or too large to send: copy them to this host first")
         }
         return outcome
+    }
+
+    /// Gets a certificate that a member has accepted.
+    ///
+    /// - Parameters:
+    ///   - key: the host's private key; nil for a new one.
+    ///   - names: for the certificate, in addition to those of the order.
+    ///   - address: returns the host's advertised address, given the signer.
+    func requestGrant(
+        _ order: TokenJoin, key: [UInt8]? = nil, names: [String] = [], address: (Address) throws -> Address,
+        checkCluster: (JoinClient.Welcome) throws -> Void
+    ) async throws -> (grant: JoinGrant, signer: Address, key: [UInt8]) {
+        var pending = NewFiles()
+        let key = try key ?? (order.token.options.contains(.singleUse) ? pendingKey(&pending) : Certificates.makeKey().pem)
+        let further: [String] = (order.address?.names ?? []) + order.names
+        var client = JoinClient(order.token, servers: order.servers, timeout: order.timeout)
+        do {
+            let (grant, signer) = try await client.join(key: key) { signer in
+                var seen = Set<String>()
+                return try (names + [address(signer).host] + further).filter { seen.insert($0).inserted }
+            } checkCluster: {
+                try checkCluster($0)
+            } objection: { grant, signer, timeout in
+                let own = try address(signer)
+                try Self.verify(grant.chain, key: key, roots: grant.roots, address: own)
+                let members = MembershipProbe.addresses(of: order.servers + order.token.servers).filter { $0 != own }
+                return await MembershipProbe(grant, key: key, timeout: timeout).objection(toGrantOf: signer, members: members)
+            }
+            return (grant, signer, key)
+        } catch let error as SetupError
+            where [.joinTokenUsed, .joinTokenRevoked, .joinTokenExpired, .joinTokenForeign, .badRequest].contains(error.code)
+        {
+            pending.rollBack()
+            throw error
+        }
+    }
+
+    /// A host that has lost its configuration still has the state of its cluster's CA next to the database.
+    private static func demandNoForeignDatabase(_ configuration: AgentConfiguration, _ welcome: JoinClient.Welcome) throws(SetupError) {
+        let roots = DERCertificate.list(pem: welcome.roots) + welcome.rotations.compactMap { RotationProof(bytes: $0)?.sponsor }
+        let database = configuration.database.path
+        guard Files.exists(database), let store = CertificateStore(configuration), store.hasState(unrelatedTo: roots) else { return }
+        throw SetupError(
+            "\(database) belongs to another cluster than the join token, as \(store.folder) shows. Move both away, or only that "
+                + "directory if the rows should replicate to the token's cluster", code: .joinTokenForeign)
     }
 
     private func pendingKey(_ files: inout NewFiles) throws -> [UInt8] {
@@ -102,38 +135,6 @@ extension HostSetup {
             try X509Key(pem: key).belongs(to: leaf)
         else { throw SetupError("the signer's certificate is not for this host, or not from the cluster's CA: try again") }
         if let problem = validity.dateProblem(at: now) { throw SetupError("the signer's response cannot be used, because \(problem)") }
-    }
-
-    /// The outcome for a host that is already a member of the token's cluster, whatever has become of the token; nil for any other host.
-    private func existingMembership(_ order: TokenJoin) async throws -> Outcome? {
-        guard Files.exists(configurationFile) else { return nil }
-        let configuration = try AgentConfiguration.load(file: configurationFile, environment: [:])
-        guard case .mutual(let pair, let ca, _) = configuration.withEffectiveCertificates.gossip.security,
-            case .mutual(_, let configured, _) = configuration.gossip.security
-        else { return nil }
-        let retired = (try? CertificateStore(configuration)?.readCA(for: configured))?.retired ?? []
-        let own = try (DERCertificate.list(in: ca) + DERCertificate.list(in: configured)).map(\.key) + retired
-        let key = try DERCertificate.list(in: pair.certificate).first?.key
-        var client = JoinClient(order.token, servers: order.servers, timeout: .zero)
-        var known = order.token.pins
-        do {
-            known += try await client.hello(member: key).map { JoinToken.rootIDs($0.roots) } ?? []
-        } catch let error as SetupError where error.code == .hostRemoved {
-            let data = Files.parent(of: configuration.database.path) ?? configuration.database.path
-            let folders = data.hasPrefix(folder + "/") ? folder : "\(folder) and \(data)"
-            throw SetupError(
-                "\(error). To join as a new host, stop the agent, move \(folders) away, and run this command again",
-                code: error.code)
-        }
-        guard known.contains(where: own.contains) else {
-            throw SetupError(
-                "this host is already set up, and the join token is for another cluster: \(configurationFile) has another CA. Use "
-                    + "--config with a file in another directory for a second agent", code: .joinTokenForeign)
-        }
-        var outcome = Outcome(notes: ["this host is already a member of the cluster; nothing was changed"])
-        outcome.wasMember = true
-        outcome.start = startCommand(as: Account.owner(of: pair.key) ?? .current)
-        return outcome
     }
 
     /// Enables and starts the systemd unit.

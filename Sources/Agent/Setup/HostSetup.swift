@@ -200,8 +200,8 @@ package struct HostSetup {
 
     private var previousFile: String { configurationFile + ".alone" }
 
-    /// Throws if a host with this address could not be set up. Changes nothing.
-    func check(_ address: Address) throws { _ = try plan(at: address, bootstrap: [], Extras()) }
+    /// Throws if a host with this address could not be set up. Returns its future configuration, and changes nothing.
+    func check(_ address: Address) throws -> AgentConfiguration { try plan(at: address, bootstrap: [], Extras()).configuration }
 
     private func plan(at address: Address, bootstrap: [String], _ extras: Extras) throws -> Plan {
         let previous = try previousConfiguration()

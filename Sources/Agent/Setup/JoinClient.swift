@@ -24,6 +24,8 @@ struct JoinClient {
     struct Welcome {
         let roots: [UInt8]
         let signers: [Address]
+        /// The encoded `RotationProof`s.
+        let rotations: [[UInt8]]
     }
 
     private let token: JoinToken
@@ -53,14 +55,18 @@ struct JoinClient {
     /// - Parameters:
     ///   - key: the host's private key, as PEM.
     ///   - names: returns the names for the certificate, given the signer that is asked.
+    ///   - checkCluster: throws if this host must not join the cluster. It runs before a single-use token is spent.
+    ///   - objection: returns why a signer's grant is of no use, so that the next signer is asked.
     mutating func join(
-        key: [UInt8], names: (Address) throws -> [String]
+        key: [UInt8], names: (Address) throws -> [String], checkCluster: (Welcome) throws -> Void = { _ in },
+        objection: (JoinGrant, _ signer: Address, _ timeout: Duration) async throws -> String? = { _, _, _ in nil }
     ) async throws -> (grant: JoinGrant, signer: Address) {
         var known: Welcome?
         while true {
             if known == nil { known = try await hello(member: nil) }
             if let welcome = known {
                 wasWelcomed = true
+                try checkCluster(welcome)
                 var (wasBusy, obstacles) = (false, 0)
                 for signer in welcome.signers where round == 0 || Instant.now - started < timeout {
                     let own: [String]
@@ -74,7 +80,10 @@ struct JoinClient {
                     var request = try makeRequest(.join(key: X509PublicKey(X509Key(pem: key)).der(), names: own))
                     request.signature = try token.signingKey().signature(of: request.signedBytes)
                     request.proof = try X509Key(pem: key).signature(of: request.signedBytes)
-                    if case .granted(let grant)? = try await ask(signer, request, roots: welcome.roots) { return (grant, signer) }
+                    if case .granted(let grant)? = try await ask(signer, request, roots: welcome.roots) {
+                        guard let reason = try await objection(grant, signer, attemptTimeout) else { return (grant, signer) }
+                        note(SetupError(reason, code: .unavailable), at: signer.description)
+                    }
                     wasBusy = wasBusy || failures.contains { $0.server == signer.description && $0.error.code == .overloaded }
                 }
                 // The signers or the CAs may have changed. Asking a busy signer again would only add to its load.
@@ -109,7 +118,7 @@ struct JoinClient {
                 let named = signers.compactMap(\.literal)
                 // A signer behind NAT may be reachable only at the address that the operator gave.
                 let isGiven = server.literal == nil || !token.servers.contains(server)
-                return Welcome(roots: roots, signers: isGiven && !named.contains(address) ? [address] + named : named)
+                return Welcome(roots: roots, signers: isGiven && !named.contains(address) ? [address] + named : named, rotations: rotations)
             }
         }
         return nil

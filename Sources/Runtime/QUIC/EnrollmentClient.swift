@@ -2,12 +2,13 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 
-/// The enrollment client of a process without a node. It presents no certificate, and its socket accepts no connections.
+/// The enrollment client of a process without a node. Its socket accepts no connections.
 package enum EnrollmentClient {
     /// The number of a host name's addresses that are tried.
     static let addressLimit = 8
 
-    /// Sends one request and returns the response. The addresses of a host name are tried in turn, until one of them gets the request.
+    /// Sends one request without a certificate, and returns the response. The addresses of a host name are tried in turn, until one of
+    /// them gets the request.
     ///
     /// - Parameters:
     ///   - target: a host name or an IP address with an optional port, as in `gossip.bootstrap`.
@@ -33,12 +34,23 @@ package enum EnrollmentClient {
         throw failure
     }
 
+    /// Sends one request with a member's certificate, to a server that must have one from `roots`.
+    ///
+    /// - Parameter files: content by path, which is used instead of the files of `security`.
+    package static func send(
+        _ request: [UInt8], to address: Address, as security: QUICSecurity, files: [String: [UInt8]], roots: [UInt8], timeout: Duration
+    ) async throws(EnrollmentError) -> EnrollmentResponse {
+        try await send(request, to: address, (timeout, timeout), security: security, files: files) { $0.rejectionAsServer(roots: roots) }
+    }
+
     private static func send(
         _ request: [UInt8], to address: Address, _ timeouts: (handshake: Duration, total: Duration),
+        security: QUICSecurity = .plaintext, files: [String: [UInt8]] = [:],
         _ rejection: @escaping @Sendable (CertificateChain) -> String?
     ) async throws(EnrollmentError) -> EnrollmentResponse {
         let any = address.ipv4 == nil ? Address(high: 0, low: 0, port: 0) : Address(ipv4: 0, port: 0)
-        var configuration = QUICConfiguration(bind: any, security: .plaintext)
+        var configuration = QUICConfiguration(bind: any, security: security)
+        configuration.replacedFiles = files
         configuration.acceptsConnections = false
         configuration.connectTimeout = min(max(timeouts.handshake, .milliseconds(100)), EnrollmentLimits.lifetime)
         let endpoint: QUICEndpoint

@@ -50,6 +50,8 @@ public struct QUICConfiguration: Hashable, Sendable {
     package var managed = ManagedCredentials()
     /// False for an endpoint that only makes enrollment requests.
     var acceptsConnections = true
+    /// Content by path, which is used at startup instead of the files of `security`.
+    var replacedFiles: [String: [UInt8]] = [:]
     /// A connection that receives nothing for this long is lost. Keep-alives are sent at half this interval. At least 100 ms.
     public var idleTimeout = Self.usualIdleTimeout
     public static let usualIdleTimeout = Duration.seconds(30)

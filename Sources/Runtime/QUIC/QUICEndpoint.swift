@@ -89,7 +89,8 @@ public final class QUICEndpoint: @unchecked Sendable {
         _ configuration: QUICConfiguration, loop: EventLoop, listener: @escaping Listener, logger: Logger
     ) throws(QUICError) {
         try configuration.validate()
-        tls = try TLSContext(configuration.security, managed: configuration.managed)
+        tls = try TLSContext(
+            configuration.security, managed: configuration.managed, reading: TLSFiles(replaced: configuration.replacedFiles))
         reloadable = tls.reloadable
         func open(_ address: Address) throws(QUICError) -> UDPSocket {
             do throws(SystemError) {

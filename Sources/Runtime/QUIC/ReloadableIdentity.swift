@@ -40,8 +40,8 @@ final class ReloadableIdentity: Sendable {
     var identity: TLSIdentity { current.withLock { $0 } }
 
     /// - Throws: as `TLSIdentity`.
-    init(_ security: QUICSecurity, managed: ManagedCredentials) throws(QUICError) {
-        let identity = try TLSIdentity(security, managed: managed)
+    init(_ security: QUICSecurity, managed: ManagedCredentials, reading files: TLSFiles = TLSFiles()) throws(QUICError) {
+        let identity = try TLSIdentity(security, managed: managed, reading: files)
         self.security = security
         self.managed = Mutex(managed)
         current = Mutex(identity)

@@ -152,8 +152,8 @@ final class TLSContext {
         + "-GROUP-ALL:+GROUP-X25519:+GROUP-SECP256R1:+GROUP-SECP384R1:+GROUP-SECP521R1:%DISABLE_TLS13_COMPAT_MODE"
 
     /// - Throws: as `TLSIdentity`.
-    init(_ security: QUICSecurity, managed: ManagedCredentials) throws(QUICError) {
-        reloadable = try ReloadableIdentity(security, managed: managed)
+    init(_ security: QUICSecurity, managed: ManagedCredentials, reading files: TLSFiles) throws(QUICError) {
+        reloadable = try ReloadableIdentity(security, managed: managed, reading: files)
         var random = [UInt8](repeating: 0, count: 32)
         random.withUnsafeMutableBytes { fillRandom($0) }
         retrySecret = random

@@ -1,0 +1,94 @@
+import PatinaIO
+import PatinaJSON
+import PatinaProtocol
+import PatinaRuntime
+
+/// Finds out whether members accept a host's credentials, by sending a request that only members may send. It needs no join token.
+struct MembershipProbe {
+    enum Limits {
+        /// The members of one list that are asked.
+        static let members = 16
+        /// How often a member that is at its rate limit is asked.
+        static let busyAttempts = 10
+    }
+
+    enum Answer {
+        /// With the answer to the request: whether one of its keys is revoked.
+        case accepted(isRevoked: Bool)
+        /// `key` is the member's own.
+        case refused(String, key: PublicKeyID)
+        /// The host does not accept the member's certificate.
+        case untrusted(String)
+        case unanswered(String)
+    }
+
+    /// Sends a request with the credentials, which asks whether one of these keys is revoked.
+    let send: (_ member: Address, _ keys: [PublicKeyID]) async -> Answer
+
+    func ask(_ member: Address) async -> Answer { await send(member, []) }
+
+    /// Why newly issued credentials are of no use; nil if a member accepts them. A signer may not know that it was removed, so its own
+    /// answer counts only if no other member gives one.
+    func objection(toGrantOf signer: Address, members: [Address]) async -> String? {
+        var refusal: String?
+        for member in members.filter({ $0 != signer }).shuffled() {
+            switch await ask(member) {
+            case .accepted: return nil
+            case .refused(let reason, let key):
+                // An old token may name a host that has been removed since.
+                if case .accepted(isRevoked: true) = await send(signer, [key]) { continue }
+                refusal = "\(member) refuses the certificate that this signer issued: \(reason)"
+            case .untrusted, .unanswered: break
+            }
+        }
+        if let refusal { return refusal }
+        switch await ask(signer) {
+        case .accepted: return nil
+        case .refused(let reason, _), .untrusted(let reason), .unanswered(let reason):
+            return "no member has confirmed the certificate that this signer issued: \(reason)"
+        }
+    }
+
+    /// The distinct addresses of the hosts whose names resolve. Blocks.
+    static func addresses(of hosts: [HostAndPort]) -> [Address] {
+        var seen = Set<Address>()
+        let all = hosts.prefix(Limits.members).flatMap { (try? $0.addresses()) ?? [] }
+        return Array(all.filter { seen.insert($0).inserted }.prefix(Limits.members))
+    }
+}
+
+extension MembershipProbe {
+    /// - Parameter files: content by path, which is used instead of the files of `security`.
+    init(_ security: QUICSecurity, files: [String: [UInt8]] = [:], roots: [UInt8], timeout: Duration) {
+        self.init { member, keys in
+            let request = EnrollmentKind.revoked.request(JSONValue.members(("keys", .array(keys.map { .string("\($0)") }))).json())
+            for _ in 0..<Limits.busyAttempts {
+                do throws(EnrollmentError) {
+                    return Self.answer(
+                        in: try await EnrollmentClient.send(request, to: member, as: security, files: files, roots: roots, timeout: timeout)
+                    )
+                } catch {
+                    if case .untrusted = error { return .untrusted("\(error)") }
+                    guard error == .busy else { return .unanswered("\(error)") }
+                }
+                try? await Task.sleep(for: .milliseconds(Int.random(in: JoinClient.Limits.pauseMilliseconds)))
+            }
+            return .unanswered("\(EnrollmentError.busy)")
+        }
+    }
+
+    /// For credentials that are in no file yet.
+    init(_ grant: JoinGrant, key: [UInt8], timeout: Duration) {
+        let names = (chain: "the new certificate", key: "the host's key", roots: "the cluster's CAs")
+        self.init(
+            .mutualTLS(certificate: names.chain, key: names.key, ca: names.roots),
+            files: [names.chain: grant.chain, names.key: key, names.roots: grant.roots], roots: grant.roots, timeout: timeout)
+    }
+
+    private static func answer(in response: EnrollmentResponse) -> Answer {
+        let json = try? JSONValue(json: response.bytes)
+        if case .boolean(let isRevoked)? = json?["revoked"] { return .accepted(isRevoked: isRevoked) }
+        guard let reason = json?["error"]?.string else { return .unanswered("its response is invalid") }
+        return .refused(VisibleText.escaped(String(reason.prefix(500))), key: response.server.key)
+    }
+}

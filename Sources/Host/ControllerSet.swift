@@ -6,6 +6,8 @@ package final class ControllerSet: ControllerContext {
     package let availability: AvailabilityController
     package let register: RegisterController
     package let schema: SchemaController
+    /// Nil without `HostEnvironment.denials`.
+    private let denials: DenialController?
     package private(set) var now: Instant
     package private(set) var heardAt: Instant?
 
@@ -35,6 +37,9 @@ package final class ControllerSet: ControllerContext {
             register, schema, dropPurge, availability, table, NodeStateController(), TombstoneController(),
             WriteDelayController(database, known: known),
         ]
+        denials = environment.denials.map { DenialController($0, chain: environment.certificateKeys) }
+        // It comes first, because the others ask whether this host was removed.
+        if let denials { controllers.insert(denials, at: 0) }
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
             controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
         }
@@ -109,6 +114,12 @@ package final class ControllerSet: ControllerContext {
         completions.removeValue(forKey: job)?()
     }
 
+    /// An authenticated peer has accepted this host's certificate, or has refused it as revoked.
+    package func peerAnswered(from address: Address, key: PublicKeyID, isRefusal: Bool, now: Instant) {
+        self.now = now
+        if hasStarted { denials?.peerAnswered(from: address, key: key, isRefusal: isRefusal, in: self) }
+    }
+
     // MARK: Actions
 
     package func emit(_ output: HostOutput) { host.outputs.append(output) }
@@ -157,10 +168,10 @@ package final class ControllerSet: ControllerContext {
 
     package var removalProblem: String? {
         let cause: String
-        if let removal = host.node.ownRemoval {
+        if let removal = host.node.ownRemoval ?? denials?.reports.notice {
             let author = removal.authorName.isEmpty ? "\(removal.author)" : removal.authorName
             cause = "this host was removed from the cluster by \(author) at \(utcText(unixMilliseconds: Int64(clamping: removal.time)))"
-        } else if let peer = refusingPeer(), isAlone {
+        } else if let peer = denials?.reports.refusals.first?.address ?? refusingPeer().flatMap({ isAlone ? $0 : nil }) {
             // A host that was offline during its removal is refused before it can receive the record.
             cause = "this host was removed from the cluster: \(peer) refuses its certificate as revoked"
         } else {

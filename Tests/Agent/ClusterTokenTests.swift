@@ -121,6 +121,20 @@ import Testing
         #expect(!hasEnded())
     }
 
+    @Test("cluster tokens: a host deletes expired secrets only if it trusts its clock", arguments: [false, true])
+    func doubtedClock(isDoubted: Bool) async throws {
+        var node = ScriptedBackend()
+        node.doubtsClock = isDoubted
+        _ = try await node.changeClusterRecords(ClusterTokens([]).create(Rights(name: "web"), ttl: 7 * 86_400, now: 0).changes)
+        let (tokens, later) = (try await ClusterTokens.read(at: node), Int64(20 * 86_400_000))
+        let records = try await node.clusterRecords(of: .token)
+        let creation = try tokens.create(Rights(name: "other"), ttl: nil, now: later)
+        for issued in [creation, try tokens.rotate("web", ttl: nil, overlap: 60, now: later)] {
+            let isKept = ClusterTokens(records.applying(issued.changes)).secrets.contains { $0.created == 0 && !$0.isExpired(at: 1_000) }
+            #expect(isKept == isDoubted)
+        }
+    }
+
     @Test("cluster tokens: a node that has not caught up does not call an unknown token invalid")
     func incomplete() throws {
         let cluster = try Cluster()

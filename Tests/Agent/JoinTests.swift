@@ -82,6 +82,16 @@ struct JoinTests {
         #expect(try await join(token, key: key, at: first) == "join_token_revoked")
     }
 
+    @Test("join tokens: a host deletes expired ones only if it trusts its clock", arguments: [false, true])
+    func doubtedClock(isDoubted: Bool) async throws {
+        var node = ScriptedBackend()
+        node.doubtsClock = isDoubted
+        let id = try await token([], at: service(node)).id()
+        _ = try await token([], at: service(node, now: 1 << 34))
+        let ids = try await JoinTokenRecord.all(at: node).map(\.id)
+        #expect(ids.contains(id) == isDoubted)
+    }
+
     /// The code of the error with which a host gives up. Its key must never be sent.
     private func failure(_ token: JoinToken, _ answer: @escaping @Sendable ([UInt8]) async -> [UInt8]) async throws -> ErrorCode? {
         var client = JoinClient(token, servers: [], timeout: .zero) { request, _, _, _ in await answer(request) }

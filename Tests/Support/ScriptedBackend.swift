@@ -41,6 +41,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     public var confirmation = ConfirmedVersion(version: 12, holders: [], missing: [])
     public var hasSeen = true
     public var isCaughtUp = true
+    public var doubtsClock = false
     public var onShutdown: @Sendable () async -> Void = {}
     public var onFatal: @Sendable () async -> StoreError? = {
         try? await Task.sleep(for: .seconds(86_400))
@@ -113,6 +114,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     ) async -> ConfirmedVersion { confirmation }
     package func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool { hasSeen }
     public func hasCaughtUp() async -> Bool { isCaughtUp }
+    public func longestTrustedLifetime(among lifetimes: [Duration]) async -> Duration? { doubtsClock ? nil : lifetimes.max() }
 
     package func snapshot(including sections: TelemetrySections) async -> TelemetrySnapshot? {
         guard var snapshot = reportedStatus else { return nil }

@@ -14,6 +14,10 @@ package protocol ClusterRecordAccess: Sendable {
     /// All records of the kind, now and after each change. A slow consumer gets only the newest. The stream ends at shutdown.
     func watchClusterRecords(of kind: ClusterRecord.Kind) -> AsyncStream<[ClusterRecord]>
 
+    /// The longest of these lifetimes whose end this host's clock can be trusted to tell; nil if there is none. A record with a longer one
+    /// may look expired only because the clock has jumped, so it must not be deleted.
+    func longestTrustedLifetime(among lifetimes: [Duration]) async throws(StoreError) -> Duration?
+
     /// The present members that are not known to support cluster records. Such a member would defer a change, and then not be ready.
     func membersWithoutClusterRecords() async -> [MemberReport]
 }

@@ -37,7 +37,7 @@ extension AdminService {
                 actor: host.actor, name: host.name ?? "", scope: .permanent, keys: plan.revoked, author: backend.actor,
                 authorName: status.hosts.first(where: \.isSelf)?.member.member.attributes.host ?? "",
                 time: UInt64(clamping: unixMilliseconds()))
-            changes += signer + [.put(removal.record)]
+            changes += signer + HostRemoval.changes(recording: [removal], besides: try await backend.clusterRecords(of: .removal))
         }
         var change = await ClusterChange(confirming: nil, needing: .clusterRecords, at: backend, wait: .zero)
         if !changes.isEmpty {

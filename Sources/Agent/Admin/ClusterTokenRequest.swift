@@ -123,7 +123,7 @@ final class ClusterTokenEditor: Sendable {
         guard node.availability.hasSynced else {
             throw TokenError("this host has not synced with its cluster yet, so it does not know the tokens: retry, or use another host")
         }
-        return ClusterTokens(try await node.clusterRecords(of: .token))
+        return try await ClusterTokens.read(at: node)
     }
 
     private static func change(_ request: ClusterTokenRequest, at node: any NodeAccess) async throws -> Outcome {

@@ -30,6 +30,7 @@ extension CertificateService {
         if let kind, let handler = state.withLock({ $0.handlers[kind] }) { return await handler(body, request) }
         do {
             guard let kind, let content = try? JSONValue(json: body) else { throw CAError("it does not know this request") }
+            guard node.availability.current.removal == nil else { throw CAError("it was removed from the cluster") }
             switch request.client {
             case .member: break
             // A host that was down for long must be able to renew. `renew` requires that it is still a member.

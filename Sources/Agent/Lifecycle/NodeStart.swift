@@ -54,6 +54,12 @@ let startRuntime: NodeStarter = { configuration, logger in
     do { runtime.quic.managed = try CertificateStore(configuration)?.credentialsAtStart() ?? ManagedCredentials() } catch {
         throw AgentError.configuration(key: "gossip.tls", reason: "\(error)")
     }
+    let denials = DenialFile.path(database: configuration.database.path)
+    do { runtime.denials = try DenialFile(path: denials) } catch {
+        throw AgentError.database(
+            path: configuration.database.path,
+            reason: "cannot read \(denials): \(error). Move that file away, and the agent rebuilds it from its database and its peers")
+    }
     runtime.quic.source = configuration.gossip.source
     runtime.quic.idleTimeout = configuration.gossip.idleTimeout
     runtime.quic.idleConnections = configuration.gossip.idleConnections

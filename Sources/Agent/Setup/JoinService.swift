@@ -50,7 +50,8 @@ final class JoinService: Sendable {
 
     // MARK: Creating tokens
 
-    /// Returns a new token and the changes that store it. They also delete the tokens that expired long ago.
+    /// Returns a new token and the changes that store it. They also delete the tokens that expired long ago, unless the
+    /// clock is in doubt.
     ///
     /// - Parameter servers: addresses to try before those of the members.
     func makeToken(
@@ -78,7 +79,9 @@ final class JoinService: Sendable {
             options: options, created: created, expires: created + seconds, issuer: node.actor, issuerName: configuration.gossip.knownName,
             publicKey: try token.publicKey(), responseKey: token.responseKey)
         var changes = [ClusterRecordChange.put(record.record)]
-        for token in old {
+        func lifetime(_ token: JoinTokenRecord) -> Duration { .seconds(token.expires - token.created + Limits.retention) }
+        let trusted = try await node.longestTrustedLifetime(among: old.map(lifetime)) ?? .zero
+        for token in old where lifetime(token) <= trusted {
             changes.append(.delete(.joinToken, key: token.id))
             if token.isRevoked { changes.append(.delete(.joinTokenRevocation, key: token.id)) }
             if token.usedBy != nil { changes.append(.delete(.joinTokenUse, key: token.id)) }
@@ -105,12 +108,14 @@ final class JoinService: Sendable {
         var response: JoinResponse
         do {
             let request = try JoinRequest(bytes: bytes)
+            // It is read first, because the node may catch up after the tokens were read.
+            let availability = node.availability.current
             let all = try await JoinTokenRecord.all(at: node)
             let ids = all.map(\.id)
             claims.withLock { claims in if claims.count > Limits.tokens { claims = claims.filter { ids.contains($0.key) } } }
             token = ids.firstIndex(of: request.tokenID).map { all[$0] }
             response = .unknownToken(roots: issuer.rootKeys)
-            if let token { response = try await answer(request, token, from: remote) }
+            if let token { response = try await answer(request, token, availability, from: remote) }
         } catch let error as MalformedInput {
             response = .refused(.badRequest, reason: "the request to join is invalid: \(error)")
         } catch let rejection as ChainRejection {
@@ -127,7 +132,13 @@ final class JoinService: Sendable {
         return response.bytes(answering: bytes, key: token?.responseKey)
     }
 
-    private func answer(_ request: JoinRequest, _ token: JoinTokenRecord, from remote: Address) async throws -> JoinResponse {
+    private func answer(_ request: JoinRequest, _ token: JoinTokenRecord, _ availability: Availability, from remote: Address) async throws
+        -> JoinResponse
+    {
+        // With this code, the joining host goes on to the next member.
+        guard availability.removal == nil else {
+            throw SetupError("\(configuration.gossip.knownName) was removed from the cluster", code: .unavailable)
+        }
         let isSingleUse = token.options.contains(.singleUse)
         switch request.step {
         case .hello(let member?):
@@ -158,6 +169,7 @@ final class JoinService: Sendable {
             guard issuer.isSigner, !isSingleUse || token.issuer == node.actor else {
                 throw SetupError("\(configuration.gossip.knownName) is not a signer for this token", code: .unavailable)
             }
+            if !availability.isCopyCurrent { try await demandKnown(key) }
             if isSingleUse, token.usedBy == nil {
                 try await ClusterChange.requireClusterRecords(at: node)
                 // A database that was restored under the same actor ID may lack the use.
@@ -173,6 +185,15 @@ final class JoinService: Sendable {
             logger.notice("issued a certificate to a joining host", metadata: metadata)
             return .granted(await grant(chain))
         }
+    }
+
+    /// A signer that has not caught up may have missed its own removal or the token's revocation, so it admits no new key.
+    private func demandKnown(_ key: PublicKeyID) async throws(SetupError) {
+        let hosts = await node.snapshot(including: .register)?.register.hosts ?? []
+        if hosts.contains(where: { $0.keysInUse.contains(key) }) { return }
+        throw SetupError(
+            "\(configuration.gossip.knownName) has not caught up with its cluster, so it admits no new host; if its peers are gone for "
+                + "good, run `patina cluster remove` there for each, and take them out of its gossip.bootstrap", code: .unavailable)
     }
 
     private func welcome(signers: [Address]) async throws(StoreError) -> JoinResponse {

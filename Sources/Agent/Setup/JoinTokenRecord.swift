@@ -2,15 +2,6 @@ import PatinaAccess
 import PatinaProtocol
 import PatinaStore
 
-/// All three have the token's ID as their key, and are never overwritten.
-extension ClusterRecord.Kind {
-    static let joinToken = ClusterRecord.Kind("join-token")
-    /// The value is empty.
-    static let joinTokenRevocation = ClusterRecord.Kind("join-token-revocation")
-    /// The value is the ID of the host key that has used a single-use token.
-    static let joinTokenUse = ClusterRecord.Kind("join-token-use")
-}
-
 /// What the cluster knows about a join token. None of it allows joining.
 struct JoinTokenRecord: Hashable, Sendable {
     let options: JoinToken.Options

@@ -54,6 +54,13 @@ extension ClusterTokens {
         let changes: [ClusterRecordChange]
     }
 
+    /// The tokens of a node, whose changes delete nothing by a clock that the node doubts.
+    static func read(at node: any ClusterRecordAccess) async throws(StoreError) -> ClusterTokens {
+        var tokens = ClusterTokens(try await node.clusterRecords(of: .token))
+        tokens.trustedLifetime = try await node.longestTrustedLifetime(among: tokens.secrets.compactMap(\.lifetime)) ?? .zero
+        return tokens
+    }
+
     /// `ttl` is in seconds.
     func create(_ rights: Rights, ttl: Int64?, now: Int64) throws(TokenError) -> Issued {
         let changes = try explaining(rights.name) { () throws(TokenRefusal) in try creation(of: rights.name, now: now) }
@@ -64,7 +71,8 @@ extension ClusterTokens {
     func rotate(_ name: String, ttl: Int64?, overlap: Int64, now: Int64) throws(TokenError) -> Issued {
         let end = overlap == 0 ? nil : TokenTime.after(overlap, from: now)
         let (newest, changes) = try explaining(name) { () throws(TokenRefusal) in try rotation(of: name, ending: end, now: now) }
-        return try issue(newest.token.rights, lineage: newest.lineage, ttl: ttl ?? newest.content.ttl, now: now, besides: changes)
+        let endings = changes + (end == nil ? replacementAtOnce(of: name) : [])
+        return try issue(newest.token.rights, lineage: newest.lineage, ttl: ttl ?? newest.content.ttl, now: now, besides: endings)
     }
 
     func revoke(_ name: String, now: Int64) throws(TokenError) -> [ClusterRecordChange] {

@@ -194,7 +194,8 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
 
     func record(_ removals: [HostRemoval]) async throws(StoreError) {
         try await write { store, versions throws(StoreError) in
-            versions.chunks = try store.changeClusterRecords(removals.map { .put($0.record) }).chunks
+            let changes = HostRemoval.changes(recording: removals, besides: try store.clusterRecords(of: .removal))
+            versions.chunks = try store.changeClusterRecords(changes).chunks
         }
     }
 

@@ -46,6 +46,10 @@ package struct HostEnvironment {
     package var deferredVersions: () -> Int
     /// A peer that refuses this host's certificate as revoked.
     package var refusingPeer: () -> Address? = { nil }
+    /// Nil if the host has no denial file.
+    package var denials: DenialKeeper?
+    /// The keys of this host's gossip certificates and of their issuers.
+    package var certificateKeys: () -> [PublicKeyID] = { [] }
 
     package init(isFirst: Bool, memberDetails: MemberDetails, deferredVersions: @escaping () -> Int) {
         (self.isFirst, self.memberDetails, self.deferredVersions) = (isFirst, memberDetails, deferredVersions)

@@ -55,12 +55,19 @@ package struct TokenLedger<Content: TokenContent>: Sendable {
         package let isReplaced: Bool
 
         package func isExpired(at now: Int64) -> Bool { expires.map { $0 <= now } ?? false }
+
+        /// When its record may be deleted.
+        fileprivate var keptUntil: Int64? { expires.map { isReplaced ? $0 : $0 + TokenLedger.expiredRetention } }
+        /// The time from its creation until then.
+        package var lifetime: Duration? { keptUntil.map { .milliseconds(max(0, $0 - content.created)) } }
     }
 
     private typealias Key = (text: String, name: String, lineage: String, id: String)
 
     /// The secrets that are not revoked, newest first. Some may have expired.
     package private(set) var secrets: [Secret] = []
+    /// If set, no secret with a longer `lifetime` is deleted as expired, because the clock may have jumped since its creation.
+    package var trustedLifetime: Duration?
     /// All `secret` records, also revoked and unreadable ones.
     private var keys: [Key] = []
     private var endings: [(key: String, subject: String, time: Int64)] = []
@@ -113,9 +120,15 @@ package struct TokenLedger<Content: TokenContent>: Sendable {
         guard valid.allSatisfy({ $0.lineage == newest.lineage }) else { throw .createdTwice }
         guard end == nil || valid.count < Self.secretLimit else { throw .tooManySecrets(limit: Self.secretLimit) }
         // A deletion needs no clock, so a secret without an overlap ends even on a host whose clock is behind.
-        let ended = Set(own.filter { end == nil || $0.isExpired(at: now) }.map(\.id))
-        let replaced = own.filter { !ended.contains($0.id) }.map { Self.put("replaced/\($0.id)/\(end ?? now)") }
+        let ended = Set(own.filter { end == nil || ($0.isExpired(at: now) && trustsClock(for: $0)) }.map(\.id))
+        let replaced = own.filter { !ended.contains($0.id) && !($0.isReplaced && $0.isExpired(at: now)) }
+            .map { Self.put("replaced/\($0.id)/\(end ?? now)") }
         return (newest, replaced + deletion(of: ended, now: now))
+    }
+
+    /// The records that go with a rotation without an overlap. Unlike the deletion of the secrets, they are denials and outlive a restore.
+    package func replacementAtOnce(of name: String) -> [ClusterRecordChange] {
+        secrets.filter { $0.name == name }.map { Self.put("replaced/\($0.id)/0") }
     }
 
     /// It deletes at least as many records as it adds, so the limits of cluster records never refuse it.
@@ -132,7 +145,7 @@ package struct TokenLedger<Content: TokenContent>: Sendable {
 
     /// Deletes these secrets, and all records that no longer have an effect.
     private func deletion(of ended: Set<String>, now: Int64) -> [ClusterRecordChange] {
-        let expired = secrets.filter { $0.isExpired(at: $0.isReplaced ? now : now - Self.expiredRetention) }
+        let expired = secrets.filter { ($0.keptUntil ?? .max) <= now && trustsClock(for: $0) }
         let ids = ended.union(expired.map(\.id)).union(keys.filter { revoked.contains($0.lineage) }.map(\.id))
         // An ending must outlive its secret, which would otherwise become valid again.
         let needed = Set(keys.map(\.id))
@@ -140,6 +153,11 @@ package struct TokenLedger<Content: TokenContent>: Sendable {
             .dropFirst(Self.endingLimit)
         let all = keys.filter { ids.contains($0.id) }.map(\.text) + (endings.filter { ids.contains($0.subject) } + surplus).map(\.key)
         return all.map { .delete(.token, key: $0) }
+    }
+
+    private func trustsClock(for secret: Secret) -> Bool {
+        guard let trustedLifetime, let lifetime = secret.lifetime else { return true }
+        return lifetime <= trustedLifetime
     }
 
     private static func put(_ key: String, _ value: [UInt8] = [1]) -> ClusterRecordChange {

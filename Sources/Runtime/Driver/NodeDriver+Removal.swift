@@ -3,6 +3,16 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
+extension NodeDriver.Start {
+    /// It needs the transport's keys, and must precede the node's first event.
+    mutating func loadDenials(_ configuration: RuntimeConfiguration) async throws(StoreError) {
+        guard let file = configuration.denials else { return }
+        let owner = Denials.Owner(actor: database.actor, keys: transport.memberKeys, bootstrap: configuration.bootstrap)
+        denials = try await file.open(for: owner, memory: database.memory, in: writer)
+        node.clusterIdentity = denials?.identity
+    }
+}
+
 /// Adds what the transport knows about certificates to the register of known hosts.
 extension NodeDriver {
     var removalProblem: String? { controllers?.removalProblem }

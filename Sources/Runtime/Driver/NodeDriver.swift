@@ -26,6 +26,7 @@ final class NodeDriver: @unchecked Sendable {
         var dictionaries = DictionaryFiles()
         /// False if the schema files were postponed until the node has synced.
         var hasAppliedFiles = true
+        var denials: DenialKeeper?
     }
 
     struct Running {
@@ -101,6 +102,10 @@ final class NodeDriver: @unchecked Sendable {
         var environment = HostEnvironment(isFirst: isFirst, memberDetails: notes) { [writer = start.writer] in writer.waitingVersions }
         environment.hasAppliedFiles = start.hasAppliedFiles
         environment.refusingPeer = { [unowned self] in endpoint?.trust.revokedBy.first }
+        environment.denials = start.denials
+        environment.certificateKeys = { [transport = start.transport] in
+            transport.identity?.credentials.map { $0.server.keys + $0.client.keys } ?? []
+        }
         if case .mutualTLS = configuration.quic.security { environment.hasCredentials = true }
         let host = Host(configuration.host, start.node, start.database, environment, now: .now)
         running = Running(

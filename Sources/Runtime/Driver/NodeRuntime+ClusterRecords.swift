@@ -6,7 +6,15 @@ import PatinaStore
 /// Access to the cluster records. It has the highest priority in the `WriterQueue`, so that a revocation does not wait for other writes.
 extension NodeRuntime {
     package func clusterRecords(of kind: ClusterRecord.Kind) async throws(StoreError) -> [ClusterRecord] {
-        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in try store.clusterRecords(of: kind) }
+        try await writer.request(lane: .control, timeout: nil) { [writer] (store: Store) throws(StoreError) in
+            try writer.recordObservers.records(of: kind, store)
+        }
+    }
+
+    package func longestTrustedLifetime(among lifetimes: [Duration]) async throws(StoreError) -> Duration? {
+        try await writer.request(lane: .control, timeout: nil) { (store: Store) throws(StoreError) in
+            lifetimes.filter { store.trustedTime(for: $0) != nil }.max()
+        }
     }
 
     package func changeClusterRecords(_ changes: [ClusterRecordChange]) async throws(StoreError) -> UInt64? {

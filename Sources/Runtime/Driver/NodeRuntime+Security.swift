@@ -49,6 +49,11 @@ extension NodeDriver {
     func startSecurity() {
         endpoint?.revoke(revocations.withLock { $0 })
         endpoint?.greeting = { [weak self] in self?.running?.node.greeting }
+        endpoint?.trust.peerAnswered = { [weak self] address, key, isRefusal in
+            self?.loop.execute { [weak self] in
+                self?.withHost { $0.controllers?.peerAnswered(from: address, key: key, isRefusal: isRefusal, now: .now) }
+            }
+        }
         endpoint?.credentialsChanged = { [weak self] in
             self?.checkCertificates()
             if let keys = self?.running?.transport.memberKeys { self?.send(.advertiseKeys(keys)) }

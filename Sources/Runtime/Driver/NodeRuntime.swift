@@ -151,6 +151,10 @@ public final class NodeRuntime: Sendable {
                 recorder: recorder, keptFiles: opened.keptFiles, storeProblems: opened.problems,
                 dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") }, hasAppliedFiles: !schema.isPostponed)
             start.node.attributes = start.node.attributes.with(keyIDs: transport.memberKeys)
+            do { try await start.loadDenials(configuration) } catch {
+                _ = try? await loop.submit { transport.shutdown() }.wait(atMost: ShutdownTimeout.transport)
+                throw error
+            }
             try await loop.submit { [start, adoption = applied.adoption] in
                 driver.start(start, in: cluster)
                 if let adoption { driver.adopted(adoption) }

@@ -59,6 +59,8 @@ public struct RuntimeConfiguration: Sendable {
     package var awaitsPreparation = false
     /// Runs on a thread of its own once the database is open, before the node contacts any peer.
     package var willStart: (@Sendable (OpenedDatabase) -> Void)?
+    /// Nil: revocations and the cluster identity are kept only in the database.
+    package var denials: DenialFile?
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
     /// How often bootstrap names are resolved, normally and while this node is alone.

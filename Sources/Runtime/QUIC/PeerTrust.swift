@@ -15,6 +15,8 @@ struct PeerTrust {
     var isReviewScheduled = false
     /// No connection needs a review until this second since 1970 has passed, unless the credentials or revocations change.
     var quietThrough = Int64.max
+    /// Called when an authenticated peer with this key accepts this host's certificate, or refuses it as revoked.
+    var peerAnswered: ((Address, PublicKeyID, _ isRefusal: Bool) -> Void)?
     private var presented: [Address: (server: PeerCertificate?, client: PeerCertificate?)] = [:]
     private var reports: [Address: Instant] = [:]
 

@@ -83,6 +83,7 @@ extension QUICEndpoint {
     /// Called when a handshake has succeeded at both ends.
     func authenticated(_ connection: QUICConnection) {
         trust.accepted(by: connection.remote)
+        reportAnswer(of: connection, isRefusal: false)
         remember(connection)
         scheduleReview(of: connection)
     }
@@ -113,7 +114,15 @@ extension QUICEndpoint {
         let error = connection.peerCloseReason
         guard error.error_code == (error.isOfApplication ? Self.revoked : HandshakeRefusal.revoked.rawValue) else { return false }
         trust.revoked(by: connection.remote, now: .now)
+        // Otherwise the peer has refused a chain that this host no longer uses.
+        if !connection.tls.hasNewChain { reportAnswer(of: connection, isRefusal: true) }
         return true
+    }
+
+    private func reportAnswer(of connection: QUICConnection, isRefusal: Bool) {
+        // The enrollment channel also accepts revoked clients.
+        guard connection.enrollment == nil, let verified = connection.tls.verified else { return }
+        trust.peerAnswered?(connection.remote, verified.chain.key, isRefusal)
     }
 }
 

@@ -1,5 +1,6 @@
 import CGnuTLS
 import CNgtcp2
+import PatinaHost
 import PatinaProtocol
 
 /// Bars a key from the cluster: a host's key, or a CA's key and thereby every certificate below it.
@@ -30,11 +31,6 @@ package struct Revocation: Hashable, Sendable {
             return ClusterRecord(kind: .revocation, key: "\(key)/\(name)/\(part)", value: writer.bytes)
         }
     }
-}
-
-extension ClusterRecord.Kind {
-    /// See `Revocation.records`.
-    package static let revocation = ClusterRecord.Kind("revocation")
 }
 
 /// All revocations of a cluster.

@@ -18,6 +18,7 @@ extension WriterThread {
                 store.courtesy.isAwaited = { [state] in state.withLock { $0.queue.hasCallers } }
                 let result = store.execute(task)
                 store.courtesy.isAwaited = nil
+                if case .failed = result, case .apply(let chunks, _) = task { recordObservers.mergeFailed(chunks, store) }
                 recordObservers.publish(store)
                 guard store.courtesy.hasGivenWay else { return completion(result) }
                 // The merge yielded to waiting local transactions, and runs again after them.

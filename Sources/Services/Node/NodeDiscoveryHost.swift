@@ -91,7 +91,7 @@ package struct NodeDiscoveryHost: DiscoveryHost {
 
     package func record(_ removals: [HostRemoval]) async throws(StoreError) {
         try await ClusterChange.requireClusterRecords(at: node)
-        _ = try await node.changeClusterRecords(removals.map { .put($0.record) })
+        _ = try await node.changeClusterRecords(HostRemoval.changes(recording: removals, besides: node.clusterRecords(of: .removal)))
     }
 
     // MARK: Health checks

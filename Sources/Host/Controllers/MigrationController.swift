@@ -99,7 +99,7 @@ final class MigrationController: Controller {
                 var request = LeaseMessage.Request(
                     tables: attempt.claim.tables, seen: attempt.claim.seen[member.actor] ?? IntervalSet(), earlier: earlier,
                     duration: LeaseAttempt.duration)
-                if place < vectorReceivers, member.reply == nil { request.vector = attempt.claim.seen }
+                if place < vectorReceivers { request.vector = attempt.claim.seen }
                 send(.request(request), attempt.number, to: member.actor, in: context)
             }
             nextRequest = context.now + (isAsking ? Self.askingInterval : Self.renewalInterval)

@@ -186,6 +186,8 @@ package final class ControllerSet: ControllerContext {
     /// The members with their states, from which every `HostVerdict` follows. A host that was removed has only itself.
     package func hostStates(now: Instant) -> [HostReport] {
         let hosts = register.history.states(of: host.node, remembered: availability.roster.rememberedRows, now: now)
-        return removalProblem == nil ? hosts : hosts.filter { $0.member.member.record.actor == host.node.configuration.actor }
+        // Hosts that are refused but still have each other may be the healthy side. They need the list to remove the refusing member.
+        let isDisputed = host.node.ownRemoval == nil && denials?.reports.notice == nil && !isAlone
+        return removalProblem == nil || isDisputed ? hosts : hosts.filter { $0.member.member.record.actor == host.node.configuration.actor }
     }
 }

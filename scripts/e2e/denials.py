@@ -76,13 +76,19 @@ def test_removed_signer(workspace: Workspace) -> None:
     for removed in (ash, cedar):
         check("run the command on a member" in removed.cli("token", "create", "web", "--cluster", expect=1).stderr, "a new token")
 
-    # The manual's recovery, in case it was birch that had been cut off.
-    for removed in (ash, cedar):
-        removed.terminate()
-        (removed.database.parent / "denials-state.db").unlink()
-        removed.start()
-    expect("ready", ash, cedar)
-    remove("birch", at=ash)
+
+def test_removed_by_a_cut_off_signer(workspace: Workspace) -> None:
+    """The hosts that a cut-off signer has removed recover by removing it, and keep the certificates that it issued."""
+    (ash, birch, cedar), _ = cluster(workspace, "ash", "birch", "cedar")
+    for each in (birch, cedar):
+        each.terminate()
+    for each in (birch, cedar):
+        remove(each.name, at=ash)
+    expect("removed", birch.start(), cedar.start())
+    wait_until(lambda: "Removed" in birch.output("cluster", "remove", "ash", "--force"), TIMEOUT, "the signer is removed", 0.5)
+    expect("ready", birch, cedar)
+    cedar.terminate()
+    expect("ready", cedar.start())
 
 
 def test_signer_without_peers(workspace: Workspace) -> None:

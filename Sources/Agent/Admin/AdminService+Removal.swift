@@ -19,7 +19,9 @@ extension AdminService {
             do throws(RemovalPlan.Refusal) { plan = try RemovalPlan(request, status: status, removals: removals) } catch {
                 return [.failure(error.text, code: error.code)]
             }
-            if node.wasRemoved, plan.host?.removal == nil { return [.hostWasRemoved] }
+            // A member that was cut off may have removed all others. Those still list each other, and removing it ends its refusals.
+            let overrules = request.isForced && status.hosts.count > 1 && plan.host?.isPresent == false
+            if node.wasRemoved, !overrules, plan.host?.removal == nil { return [.hostWasRemoved] }
             return [.json(try await remove(plan, request, status)), .success]
         }
     }

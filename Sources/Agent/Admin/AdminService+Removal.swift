@@ -22,7 +22,9 @@ extension AdminService {
             {
                 return [.failure(error.text, code: error.code)]
             }
-            if node.wasRemoved, plan.host?.removal == nil { return [.hostWasRemoved] }
+            // A member that was cut off may have removed all others. Those still list each other, and removing it ends its refusals.
+            let overrules = request.isForced && status.hosts.count > 1 && plan.host?.isPresent == false
+            if node.wasRemoved, !overrules, plan.host?.removal == nil { return [.hostWasRemoved] }
             let signer = signerRevocations(of: plan.host, admissions)
             if let objection = signer.objection, !request.isForced { return [.failure(objection, code: .badRequest)] }
             return [.json(try await remove(plan, request, status, signer: signer.changes)), .success]

@@ -95,9 +95,18 @@ def test_handed_over_write(workspace: Workspace) -> None:
 
 def test_drop_follows_copy(workspace: Workspace) -> None:
     """A host that catches up applies a drop together with the earlier transaction that copied the rows, so its readers miss none."""
+    check_swap_follows_copy(workspace, RECIPE[2:])
+
+
+def test_rename_follows_copy(workspace: Workspace) -> None:
+    """The same holds if the old table is renamed instead of dropped."""
+    check_swap_follows_copy(workspace, ["ALTER TABLE users RENAME TO old_users", RECIPE[3]])
+
+
+def check_swap_follows_copy(workspace: Workspace, swap: list[str]) -> None:
     first, second = cluster(workspace, 2, 3)
     second.terminate()
-    for statements in (RECIPE[:2], RECIPE[2:], ["UPDATE users SET name = 'changed'"]):
+    for statements in (RECIPE[:2], swap, ["UPDATE users SET name = 'changed'"]):
         first.client().execute(*statements)
     first.terminate()
     connection = second.start().client(60).connection

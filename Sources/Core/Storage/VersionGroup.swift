@@ -85,14 +85,16 @@ extension Chunk {
         return ties == .reduced && lacksRowsOfMigration ? nil : table
     }
 
-    /// The chunk is a whole version of DDL that drops, converts or purges data. Earlier versions may have copied that data, so it belongs
-    /// to their catch-up group.
-    package var discardsData: Bool {
+    /// The chunk is a whole version of DDL that drops, converts, purges or renames something. Earlier versions may have copied its data,
+    /// so it belongs to their catch-up group.
+    package var displacesData: Bool {
         guard id.isComplete, controlTable == .clusterRecords, let rows = (try? ChangesetCodec.decode(body))?.rows else { return false }
         return rows.contains { row in
-            guard case .text(let kind)? = (try? PackedKey.decode(row.key))?.first, case .blob(let value)? = row.cells.first?.value else {
-                return false
-            }
+            guard let key = try? PackedKey.decode(row.key), case .text(let kind)? = key.first, case .text(let path)? = key.last,
+                case .blob(let value)? = row.cells.first?.value
+            else { return false }
+            // Only a rename writes the attribute `n` of a declaration.
+            if kind.elementsEqual("schema".utf8) { return path.suffix(2).elementsEqual("\u{1F}n".utf8) }
             // The only empty record of this kind marks the feature.
             return kind.elementsEqual("schema_seen".utf8) && !value.isEmpty
         }

@@ -93,7 +93,7 @@ extension Sync {
 
     private mutating func deliver(_ chunk: Chunk, at index: Int, now: Instant, into outputs: inout [Output]) {
         own[index].chunks += 1
-        if !catchUp.isOverflown, chunk.ties != .reduced, chunk.discardsData {
+        if !catchUp.isOverflown, chunk.ties != .reduced, chunk.displacesData {
             catchUp.hold(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: .shared), from: own[index].id, now: now)
         } else if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && ControlTable.isUrgent(chunk.body) {
             arrived.insert(chunk.id)

@@ -142,7 +142,7 @@ struct DDLRunner {
         for id in edit.tables where isByClient { try checkChange(from: before.table(id: id), to: after.table(id: id), in: after) }
         for id in edit.tables where state.isBehind {
             guard let old = before.table(id: id), let new = after.table(id: id) else { continue }
-            if TableRedefinition(from: old, to: new).discardsData { throw Self.behind("drop or convert data") }
+            if TableRedefinition(from: old, to: new).displacesData { throw Self.behind("drop or convert data") }
         }
         // A rebuild that an earlier transaction has caused is no reason to refuse this one.
         let waiting = edit.tables.filter {

@@ -38,7 +38,7 @@ struct TableRedefinition {
     }
 
     /// Whether it drops the table or a column with values of its own, or converts such values.
-    var discardsData: Bool {
+    var displacesData: Bool {
         guard !old.isHidden else { return false }
         return new.isHidden || old.replicatedColumns.contains { new.column(id: $0.id).map(new.affinity(of:)) != old.affinity(of: $0) }
     }

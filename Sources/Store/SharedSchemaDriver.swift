@@ -144,6 +144,7 @@ struct SharedSchemaDriver {
         let purges = !tables.isEmpty || replica.shared.refusal == nil && !declarations.obsoleteRecords.isEmpty
         let settled = try UnseenWrites(replica: replica).groups().settled.prefix(Self.deletedVersions)
         let unconfirmed = try replica.discards().awaitingConfirmation(by: replica.actor)
+            .filter { replica.shared.failures[$0.subject.table] == nil }
         guard !unconfirmed.isEmpty || job != nil || !archives.isEmpty || purges || !pruning.isEmpty || !settled.isEmpty else { return [] }
         defer { replica.shared.unseen = nil }
         let outcome = try changeSchema { runner throws(StoreError) in

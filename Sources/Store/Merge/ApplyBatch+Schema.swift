@@ -90,7 +90,7 @@ extension ApplyBatch {
         schema.hasOtherRows =
             versions.contains { $0.pieces.isEmpty && !own.contains($0.name) }
             || chunks.contains { ControlTable.changed(by: $0.body) == nil && !own.contains(ActorVersion($0.id.actor, $0.id.version)) }
-        try UnseenWrites(replica: replica).note(chunks, among: discards)
+        try UnseenWrites(replica: replica).note(chunks, among: discards, changesTables: changesTables)
     }
 
     /// Merges the deferred versions whose declarations are in force, unless the batch has done so already.
@@ -125,7 +125,7 @@ extension ApplyBatch {
         }
         guard !incoming.isEmpty else { return nil }
         for version in incoming { _ = replica.crashGuard.admit(GuardedWork(version.version.actor, version: version.version.version)) }
-        let discards = try reviewDiscards(records, of: incoming, declarations)
+        let discards = try reviewDiscards(records, of: incoming, declarations, changesTables: mayChangeTables)
         schema.hasNewRecords = !records.isEmpty
         schema.hasMigration = incoming.contains(where: \.isMigration)
         guard mayChangeTables, declarations.isShared else { return discards }
@@ -156,9 +156,9 @@ extension ApplyBatch {
     }
 
     /// Keeps the stored writes that the new drops and conversions had not seen, before any of them is discarded or overwritten.
-    private func reviewDiscards(_ records: [ClusterRecord], of incoming: [IncomingDeclarations], _ declarations: SchemaDeclarations)
-        throws(StoreError) -> Discards
-    {
+    private func reviewDiscards(
+        _ records: [ClusterRecord], of incoming: [IncomingDeclarations], _ declarations: SchemaDeclarations, changesTables: Bool
+    ) throws(StoreError) -> Discards {
         let discards = Discards(try replica.discardRecords() + records.compactMap(DiscardRecord.decode), declarations)
         var (subjects, known) = ([Discard.Subject](), Set<Discard.Subject>())
         for record in incoming.flatMap(\.records).compactMap(DiscardRecord.decode) where !record.isDismissal {

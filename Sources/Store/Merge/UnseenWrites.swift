@@ -19,7 +19,9 @@ struct UnseenWrites {
     // MARK: Finding them
 
     /// Looks through the stored versions for discards that are about to take effect.
-    func review(_ subjects: [Discard.Subject], among discards: Discards) throws(StoreError) {
+    ///
+    /// - Parameter changesTables: false if only their records are stored now, so that clients can still write the old definitions.
+    func review(_ subjects: [Discard.Subject], among discards: Discards, changesTables: Bool = true) throws(StoreError) {
         guard !subjects.isEmpty else { return }
         try createTable()
         let entries = subjects.compactMap { discards[$0] }
@@ -28,7 +30,7 @@ struct UnseenWrites {
             let subject = entry.discard.subject
             let isStored = replica.catalog.has(DroppedName(table: subject.table, column: subject.column))
             if !isStored, entry.isRepeated { try reviewArchive(of: entry) }
-            if entry.absent.contains(replica.actor), try Bookkeeping.readMeta(connection, appliedKey(subject)) == nil {
+            if changesTables, entry.absent.contains(replica.actor), try Bookkeeping.readMeta(connection, appliedKey(subject)) == nil {
                 try Bookkeeping.writeMeta(connection, appliedKey(subject), Int64(try replica.upcomingVersion()))
             }
             for actor in replica.ledger.actors where subject.conversion == nil || precedes(actor, entry) {

@@ -47,6 +47,8 @@ struct ColumnArchive {
     }
 
     static let table = "__patina_archives"
+    /// Follows the column's id in that table. Earlier releases then do not find the archive, whose clocks they would restore as values.
+    private static let clockMark: Character = "\u{1F}"
 
     private let connection: Connection
 
@@ -59,9 +61,11 @@ struct ColumnArchive {
             "SELECT table_id, column_id, archived_at, storage, identity_columns FROM \(Self.table) ORDER BY archived_at, storage")
         var entries: [Entry] = []
         while try rows.step() {
+            var column = rows.text(1)
+            if column.last == Self.clockMark { column.removeLast() }
             entries.append(
                 Entry(
-                    table: rows.integer(0), column: rows.text(1), archivedAt: rows.integer(2), storage: rows.text(3),
+                    table: rows.integer(0), column: column, archivedAt: rows.integer(2), storage: rows.text(3),
                     identityColumns: max(1, Int(UInt8(clamping: rows.integer(4))))))
         }
         return entries
@@ -109,7 +113,7 @@ struct ColumnArchive {
         let insert = try connection.prepareUncached(
             "INSERT INTO \(Self.table) VALUES (?1, \(entry.table), ?2, \(entry.archivedAt), \(entry.identityColumns))")
         try insert.bind(1, text: entry.storage)
-        try insert.bind(2, text: entry.column)
+        try insert.bind(2, text: entry.column + String(Self.clockMark))
         try insert.run()
     }
 

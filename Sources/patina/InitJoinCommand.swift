@@ -18,7 +18,7 @@ struct InitJoin: ParsableCommand {
             ready. Otherwise it prints the command that starts it.
 
             On a host that has already joined, it changes no files if a member accepts the host's credentials. Otherwise it replaces the \
-            certificate and the CAs, and keeps the key and the database. It fails if no member answers.
+            certificate and the CAs, and keeps the key and the database. If no member answers, it fails but still starts the agent.
             """)
 
     @Option(help: ArgumentHelp("The output of `patina join-token create`, or - for standard input.", valueName: "token"))
@@ -80,17 +80,33 @@ struct InitJoin: ParsableCommand {
             order.address = try address.map { try HostAndPort(argument: $0) }
             order.servers = try server.map { try HostAndPort(argument: $0) }
             (order.names, order.timeout) = (host.name, .seconds(timeout))
-            let outcome = try await setup.join(order)
-            guard setup.hasUnit, geteuid() == 0, outcome.hasSchema, !noStart else { return host.print(outcome, setup) }
+            let startsAgent = setup.hasUnit && geteuid() == 0 && !noStart
+            let outcome: HostSetup.Outcome
+            do { outcome = try await setup.join(order) } catch let failure as SetupError where failure.allowsStart && startsAgent {
+                // Otherwise a cluster whose hosts all start their agents with this command could never restart.
+                do {
+                    _ = try await startAgent(setup, restarts: false)
+                    Output.error("the agent is running with its existing credentials")
+                } catch {
+                    Output.error("\(error)")
+                }
+                throw failure
+            }
+            guard startsAgent, outcome.hasSchema else { return host.print(outcome, setup) }
             for note in outcome.notes { Output.error(note) }
-            let agent = AdminClient(path: try AgentConfiguration.adminSocket(file: setup.configurationFile))
-            // The package's standalone agent still runs if an earlier command joined without restarting it.
-            let isStandalone = (try? await agent.send(.join(.ready)))?.first?["has_ca"] == .boolean(false)
-            try setup.startService(restarts: !outcome.wasMember || isStandalone, timeout: Self.startTimeout)
+            let agent = try await startAgent(setup, restarts: !outcome.wasMember)
             if wait > 0 { try await waitUntilReady(agent) }
             Output.error(wait > 0 ? "the agent is running and ready" : "the agent is running")
             host.printDocument(outcome, setup, isStarted: true)
         }
+    }
+
+    private func startAgent(_ setup: HostSetup, restarts: Bool) async throws -> AdminClient {
+        let agent = AdminClient(path: try AgentConfiguration.adminSocket(file: setup.configurationFile))
+        // The package's standalone agent still runs if an earlier command joined without restarting it.
+        let isStandalone = (try? await agent.send(.join(.ready)))?.first?["has_ca"] == .boolean(false)
+        try setup.startService(restarts: restarts || isStandalone, timeout: Self.startTimeout)
+        return agent
     }
 
     /// The token, or the text from standard input, which may be an invitation.

@@ -122,6 +122,22 @@ def test_first_cluster(workspace: Workspace) -> None:
 
 
 @needs_root
+def test_join_while_all_are_down(workspace: Workspace) -> None:
+    """`init join` starts a member's agent even if no other member answers, except with --no-start or a foreign token."""
+    with installed(workspace, 3) as (first, second, other):
+        for host in (first, other):
+            host.shell(f"patina init cluster {host.address}; systemctl start patina")
+        token, foreign = (host.shell("patina join-token create") for host in (first, other))
+        second.run("patina", "init", "join", text=token)
+        for host in (first, second, other):
+            host.shell("systemctl stop patina")
+        for text, options, starts in ((foreign, [], False), (token, ["--no-start"], False), (token, [], True)):
+            said = second.run("patina", "init", "join", "--timeout", "0", *options, text=text, expect=1).stderr
+            answer = second.run("curl", "-s", "http://127.0.0.1:8080/v1/ready", expect=None)
+            check_equal(answer.returncode == 0, starts, f"whether the agent runs after {said!r}")
+
+
+@needs_root
 def test_refusals(workspace: Workspace) -> None:
     """What `patina init` cannot do is said, and leaves a host as it was."""
     with installed(workspace, 1) as (host,):

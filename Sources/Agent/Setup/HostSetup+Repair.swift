@@ -8,8 +8,9 @@ extension HostSetup {
     func rejoin(_ host: HostCredentials, _ order: TokenJoin) async throws -> Outcome {
         let account = try host.agentAccount()
         var outcome = Outcome(start: startCommand(as: account))
+        var mayBeMember = false
         do {
-            guard let defect = try await defect(of: host, order) else {
+            guard let defect = try await defect(of: host, order, mayBeMember: &mayBeMember) else {
                 (outcome.notes, outcome.wasMember) = (["this host is already a member of the cluster; nothing was changed"], true)
                 return outcome
             }
@@ -23,6 +24,10 @@ extension HostSetup {
             let folders = data.hasPrefix(folder + "/") ? folder : "\(folder) and \(data)"
             throw SetupError(
                 "\(error). To join as a new host, stop the agent, move \(folders) away, and run this command again", code: error.code)
+        } catch let error as SetupError {
+            var failure = error
+            failure.allowsStart = mayBeMember && error.code != .joinTokenForeign
+            throw failure
         }
     }
 
@@ -33,7 +38,9 @@ extension HostSetup {
     }
 
     /// Why the host needs new credentials; nil if a member accepts the present ones. Throws if no member answers.
-    private func defect(of host: HostCredentials, _ order: TokenJoin) async throws -> String? {
+    ///
+    /// - Parameter mayBeMember: set to whether the token is for the host's cluster, and no member has refused the host.
+    private func defect(of host: HostCredentials, _ order: TokenJoin, mayBeMember: inout Bool) async throws -> String? {
         let deadline = Instant.now + order.timeout
         var timeout = JoinClient.Limits.firstAttempt
         while true {
@@ -42,6 +49,7 @@ extension HostSetup {
             let known = host.lineage(welcome?.rotations ?? []).union(host.ca.roots.map(\.key))
             let isRelated = (order.token.pins + JoinToken.rootIDs(welcome?.roots ?? [])).contains(where: known.contains)
             guard isRelated || welcome == nil else { throw foreignToken }
+            mayBeMember = isRelated
             if let defect = host.defect(welcome) { return defect }
 
             // The members that an old token names may all be gone.
@@ -60,11 +68,12 @@ extension HostSetup {
                     }
                 }
             }
+            if refusal != nil { mayBeMember = false }
             if let defect = refusal ?? distrust { return defect }
             guard Instant.now < deadline else {
                 let details = silence.isEmpty ? "no name resolves" : silence.joined(separator: "; ")
                 throw SetupError(
-                    "this host is already set up, but no member has confirmed its credentials (\(details)). Nothing was changed. If "
+                    "this host is already set up, but no member has confirmed its credentials (\(details)). No file was changed. If "
                         + "these hosts are gone, name another member with --server", code: .unavailable)
             }
             try await Task.sleep(for: .milliseconds(Int.random(in: JoinClient.Limits.pauseMilliseconds)))

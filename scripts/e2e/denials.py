@@ -67,6 +67,7 @@ def test_removed_signer(workspace: Workspace) -> None:
     expect("removed", ash.start())
     newcomer = JoiningAgent(workspace, "elm")
     check("ash was removed" in refusal(newcomer, token), "the cause is not named")
+    check("no member has confirmed its credentials" in refusal(birch, token), "a removed host makes a member look locked out")
     expect("removed", cedar.start())
     for each in (ash, birch, cedar):
         each.terminate()

@@ -34,7 +34,9 @@ extension CertificateService {
         if let kind, let handler = state.withLock({ $0.handlers[kind] }) { return await handler(body, request) }
         do {
             guard let kind, let content = try? JSONValue(json: body) else { throw CAError("it does not know this request") }
-            guard node.availability.current.removal == nil else { throw CAError("it was removed from the cluster") }
+            guard node.availability.current.removal == nil else {
+                return JSONValue.members(("error", .string("it was removed from the cluster")), ("server_removed", .boolean(true))).json()
+            }
             var refusal: String?
             switch request.client {
             case .member: break

@@ -89,6 +89,9 @@ extension MembershipProbe {
         let json = try? JSONValue(json: response.bytes)
         if case .boolean(let isRevoked)? = json?["revoked"] { return .accepted(isRevoked: isRevoked) }
         guard let reason = json?["error"]?.string else { return .unanswered("its response is invalid") }
-        return .refused(VisibleText.escaped(String(reason.prefix(500))), key: response.server.key)
+        let text = VisibleText.escaped(String(reason.prefix(500)))
+        // A removed host refuses every client, which says nothing about these credentials.
+        if case .boolean(true)? = json?["server_removed"] { return .unanswered(text) }
+        return .refused(text, key: response.server.key)
     }
 }

@@ -19,6 +19,7 @@ struct JoinTests {
         var rootKeys: [PublicKeyID] { JoinToken.rootIDs(roots) }
 
         func isRevoked(_ key: PublicKeyID) -> Bool { false }
+        func isAdmitted(_ key: PublicKeyID) async throws(StoreError) -> Bool { false }
         func signerAddresses() async -> [Address] { [JoinTests.signer] }
         func issueChain(publicKey: [UInt8], hosts: [String]) async throws -> [UInt8] { publicKey }
     }

@@ -109,6 +109,21 @@ def test_signer_without_peers(workspace: Workspace) -> None:
     expect("ready", ash, birch.start())
 
 
+def test_signer_without_peers_repairs(workspace: Workspace) -> None:
+    """A signer that has not caught up repairs an admitted host, although it has never seen that host as a member."""
+    (ash, birch), token = cluster(workspace, "ash", "birch")
+    elm = JoiningAgent(workspace, "elm")
+    check_equal(elm.join(token.encode()).get("changed"), True, "whether elm has joined")
+    query = "SELECT count(*), sum(key LIKE 'key/%') FROM __patina_cluster WHERE kind = 'admission'"
+    wait_until(lambda: ash.client().query(query) == [[3, 1]], TIMEOUT, "the admissions are stored", 0.2)
+    birch.kill()
+    ash.terminate()
+    ash.start()
+    (elm.directory / "server_cert.pem").write_text("damaged")
+    check_equal(elm.join(token.encode()).get("changed"), True, "whether elm was repaired")
+    check_equal(readiness(ash), "waiting", "the signer's readiness")
+
+
 def test_whole_cluster_restored(workspace: Workspace) -> None:
     """A host and a join token that were revoked after the backup stay revoked, also for a host that joins later."""
     (ash, birch), token = cluster(workspace, "ash", "birch")

@@ -14,6 +14,8 @@ protocol JoinIssuer: Sendable {
     var rootKeys: [PublicKeyID] { get }
     var isSigner: Bool { get }
     func isRevoked(_ key: PublicKeyID) -> Bool
+    /// Whether the key is in the admission register.
+    func isAdmitted(_ key: PublicKeyID) async throws(StoreError) -> Bool
     /// The gossip addresses of the signers, live ones first.
     func signerAddresses() async -> [Address]
     /// Returns the certificate and its intermediate CA, as PEM.
@@ -188,7 +190,9 @@ final class JoinService: Sendable {
     }
 
     /// A signer that has not caught up may have missed its own removal or the token's revocation, so it admits no new key.
-    private func demandKnown(_ key: PublicKeyID) async throws(SetupError) {
+    private func demandKnown(_ key: PublicKeyID) async throws {
+        if try await issuer.isAdmitted(key) { return }
+        // A former member whose admission has expired is not new either.
         let hosts = await node.snapshot(including: .register)?.register.hosts ?? []
         if hosts.contains(where: { $0.keysInUse.contains(key) }) { return }
         throw SetupError(

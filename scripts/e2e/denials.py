@@ -78,6 +78,21 @@ def test_removed_signer(workspace: Workspace) -> None:
         check("run the command on a member" in removed.cli("token", "create", "web", "--cluster", expect=1).stderr, "a new token")
 
 
+def test_removed_before_a_rotation(workspace: Workspace) -> None:
+    """Two removed hosts that have also missed a CA rotation learn of their removal, and admit no host."""
+    (ash, birch, cedar), token = cluster(workspace, "ash", "birch", "cedar")
+    cedar.terminate()
+    ash.cli("ca", "add-signer", "birch")
+    wait_until(lambda: json.loads(birch.output("ca", "status", "--json"))["is_signer"], TIMEOUT, "birch is a signer", 0.2)
+    ash.terminate()
+    for removed in (ash, cedar):
+        remove(removed.name, at=birch)
+    birch.cli("ca", "rotate", timeout=120)
+    expect("removed", ash.start(), cedar.start())
+    check("ash was removed" in refusal(JoiningAgent(workspace, "elm"), token), "the cause is not named")
+    check_equal(readiness(birch), "ready", "the remaining member")
+
+
 def test_removed_by_a_cut_off_signer(workspace: Workspace) -> None:
     """The hosts that a cut-off signer has removed recover by removing it, and keep the certificates that it issued."""
     (ash, birch, cedar), _ = cluster(workspace, "ash", "birch", "cedar")

@@ -24,14 +24,22 @@ extension CertificateService {
         return try await blocking { [self] in try ca.renewable(chain, revocations, retired: retired) }
     }
 
-    /// The announcements that lead to the current roots, and the grants of the current signers.
+    /// The announcements that lead to the current roots, and the grants of the current signers. A revoked key gets only the announcements,
+    /// without which its host could not authenticate the refusal.
     func history(for chain: [DERCertificate]) async throws -> JSONValue {
-        _ = try await renewablePath(chain)
         let (ca, revocations) = (view.ca, revocations)
-        let proofs = RotationProof.leading(to: ca.roots.map(\.key).filter { !revocations.contains($0) }, among: try await rotationProofs())
-        let signers = ca.signers(revocations, now: time(nil)).map(\.grant)
+        let all = try await rotationProofs()
+        var isRevoked = false
+        if let leaf = chain.first, revocations.contains(leaf.key) {
+            let roots: [DERCertificate] = ca.roots + all.map(\.sponsor)
+            isRevoked = try await blocking { CertificatePath(chain, roots: roots) != nil }
+        }
+        if !isRevoked { _ = try await renewablePath(chain) }
+        let proofs = RotationProof.leading(to: ca.roots.map(\.key).filter { !revocations.contains($0) }, among: all)
+        let signers: [SignerGrant] = isRevoked ? [] : ca.signers(revocations, now: time(nil)).map(\.grant)
         let statements = proofs.map(\.statement) + ca.grants.filter { $0.grant.map(signers.contains) == true }
-        return .members(("statements", .array(try statements.map { try JSONValue(binary: $0.bytes) })))
+        let texts = try statements.map { try JSONValue(binary: $0.bytes) }
+        return .members(("statements", .array(texts)), ("revoked", .boolean(isRevoked)))
     }
 
     // MARK: Asking
@@ -40,11 +48,13 @@ extension CertificateService {
     func followMissedChanges() async {
         var (pause, backoff) = (Limits.tick, Limits.tick)
         var refusals = Set<String>()
+        var round = 0
         while (try? await Task.sleep(for: pause)) != nil {
             let view = view
             // A host that has not synced yet knows no signer, but its certificate shows that there is one.
             let path = view.certificates.compactMap(\.path).first { view.ca.renews($0) || $0.intermediates.first?.isSigner == true }
-            let targets = path == nil ? [] : await historySources()
+            round += 1
+            let targets = path == nil ? [] : await historySources(isStarting: round <= Limits.historyRoundsAtStart)
             guard let path, !targets.isEmpty else {
                 (pause, backoff, refusals) = (.seconds(Limits.survey), Limits.tick, [])
                 continue
@@ -64,10 +74,10 @@ extension CertificateService {
     }
 
     /// One host of each group, so that many dead hosts do not crowd out the signers.
-    private func historySources() async -> [String] {
+    private func historySources(isStarting: Bool) async -> [String] {
         let (members, grants) = (await knownHosts(), view.ca.signers(revocations, now: time(nil)).map(\.grant))
-        // A signer that is present has the same roots, and asks for itself.
-        guard isSigner || grants.isEmpty || !members.addresses(ofAbsent: grants).isEmpty else { return [] }
+        // A signer that is present has the same roots, and asks for itself. But both hosts may have been removed while they were down.
+        guard isStarting || isSigner || grants.isEmpty || !members.addresses(ofAbsent: grants).isEmpty else { return [] }
         let hosts = (try? await admissions().hosts) ?? members
         let others = hosts.indispensable.filter { !$0.isPresent }.map(\.address)
         let isAlone = !members.contains { $0.isPresent && $0.actor != node.actor }
@@ -83,7 +93,9 @@ extension CertificateService {
         // The server may have a root that only its response introduces, so it is verified afterwards.
         let timeout = Limits.request(lifetime: view.ca.lifetime.seconds)
         let response = try await EnrollmentClient.send(request, to: target, timeout: timeout) { _ in nil }
-        let texts = (try Self.content(of: response)["statements"]?.array ?? []).prefix(RotationProof.limit + ClusterCA.Limits.signers)
+        let content = try Self.content(of: response)
+        let isRevoked = content["revoked"] == .boolean(true)
+        let texts = (content["statements"]?.array ?? []).prefix(RotationProof.limit + ClusterCA.Limits.signers)
         let (known, revocations) = (view.ca, revocations)
         let (statements, trial) = try await blocking {
             let statements = texts.compactMap { try? CAStatement(bytes: $0.binary ?? []) }
@@ -92,9 +104,15 @@ extension CertificateService {
             if let reason = response.server.rejectionAsServer(roots: trial.roots.flatMap(\.pem)) { throw CAError(reason) }
             return (statements, trial)
         }
-        guard trial != known else { return }
+        guard isRevoked || trial != known else { return }
         guard !revocations.bars(response.server.key, issuers: Array(response.server.keys.dropFirst())) else {
             throw CAError("its certificate is revoked")
+        }
+        if isRevoked {
+            let key = response.server.key
+            let hosts = try await admissions().hosts
+            if let member = hosts.first(where: { $0.keys.contains(key) }) { onRefusal(member.address, key) }
+            throw CAError("the certificate is revoked")
         }
         let vouchers = trial.learned.filter { !known.learned.contains($0) }.flatMap(\.signers)
         if !vouchers.isEmpty, await !areUnrevoked(vouchers, accordingTo: knownHosts().filter(\.isPresent)) {

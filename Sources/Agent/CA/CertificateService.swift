@@ -39,6 +39,8 @@ final class CertificateService: Sendable {
         static let witnesses = 3
         /// The longest pause before absent hosts are asked again for roots and signers that this host may have missed.
         static let historyRetry = Duration.seconds(30)
+        /// The rounds after its start in which every host asks, so that it learns of its own removal.
+        static let historyRoundsAtStart = 6
         /// The hosts whose refusal of that request is logged, once each.
         static let historyWarnings = 16
     }
@@ -98,14 +100,20 @@ final class CertificateService: Sendable {
     let logger: Logger
     let state = Monitor(State())
     let bootstrap: [String]
+    /// Called with the address and key of an authenticated member that says that this host's key is revoked.
+    let onRefusal: @Sendable (Address, PublicKeyID) -> Void
     private let noticeSeconds: Int
     /// Serialises everything that changes the files. It holds what the node was given last.
     let files = Mutex<ManagedCredentials?>(nil)
 
     /// Returns nil if gossip has no CA. Blocks while it reads the files.
-    init?(_ node: any EnrollmentNode, _ configuration: AgentConfiguration, logger: Logger) {
+    init?(
+        _ node: any EnrollmentNode, _ configuration: AgentConfiguration, logger: Logger,
+        onRefusal: @escaping @Sendable (Address, PublicKeyID) -> Void
+    ) {
         guard let store = CertificateStore(configuration) else { return nil }
         (self.node, self.store, self.logger) = (node, store, logger)
+        self.onRefusal = onRefusal
         noticeSeconds = configuration.certificateDays * 86_400
         bootstrap = configuration.gossip.bootstrap
         loadAdmissions()

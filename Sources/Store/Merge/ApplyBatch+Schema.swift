@@ -90,7 +90,7 @@ extension ApplyBatch {
         schema.hasOtherRows =
             versions.contains { $0.pieces.isEmpty && !own.contains($0.name) }
             || chunks.contains { ControlTable.changed(by: $0.body) == nil && !own.contains(ActorVersion($0.id.actor, $0.id.version)) }
-        try UnseenWrites(replica: replica).note(chunks, among: discards, changesTables: changesTables)
+        try UnseenWrites(replica: replica).note(chunks, among: discards)
     }
 
     /// Merges the deferred versions whose declarations are in force, unless the batch has done so already.
@@ -164,7 +164,7 @@ extension ApplyBatch {
         for record in incoming.flatMap(\.records).compactMap(DiscardRecord.decode) where !record.isDismissal {
             subjects += record.discards.map(\.subject).filter { known.insert($0).inserted }
         }
-        try UnseenWrites(replica: replica).review(subjects, among: discards)
+        try UnseenWrites(replica: replica).review(subjects, among: discards, changesTables: changesTables)
         for entry in subjects.compactMap({ discards[$0] }) where !entry.discard.hasLocalValues {
             // A concurrent drop may have made the archive already.
             guard replica.catalog.has(DroppedName(table: entry.discard.subject.table, column: entry.discard.subject.column)) else {

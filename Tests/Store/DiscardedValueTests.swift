@@ -59,6 +59,19 @@ import Testing
         #expect(try a.text("SELECT admin FROM u ORDER BY name") == ["0", "2", "1", "0"])
     }
 
+    @Test("column reverts: a write that only its own host has kept stays reported there")
+    func writeKeptByItsHost() throws {
+        let cluster = try Cluster("kept-by-its-host")
+        try cluster.a.run("ALTER TABLE users ADD admin DEFAULT 1")
+        try cluster.converge()
+        try cluster.b.run("INSERT INTO users (id, admin) VALUES (4, NULL)")
+        cluster.b.take(try cluster.a.run("ALTER TABLE users DROP admin").chunks)
+        try cluster.converge()
+        _ = try cluster.a.revertLastChange()
+        try cluster.converge()
+        #expect(try cluster.b.unseenTexts() == ["users.admin (4) admin=NULL"])
+    }
+
     @Test("column reverts: a write that is not applied yet stays reported")
     func unappliedWrite() throws {
         let cluster = try Cluster("unapplied-write")

@@ -111,7 +111,7 @@ extension CertificateService {
         if isRevoked {
             let key = response.server.key
             let hosts = try await admissions().hosts
-            if let member = hosts.first(where: { $0.keys.contains(key) }) { onRefusal(member.address, key) }
+            if let member = hosts.first(where: { $0.keys.contains(key) }) { await node.noteRefusal(from: member.address, key: key) }
             throw CAError("the certificate is revoked")
         }
         let vouchers = trial.learned.filter { !known.learned.contains($0) }.flatMap(\.signers)

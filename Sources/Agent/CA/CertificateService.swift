@@ -11,6 +11,7 @@ package protocol EnrollmentNode: NodeAccess {
     var revocations: RevocationList { get }
     func apply(_ managed: ManagedCredentials) throws(QUICError)
     func serveEnrollment(_ handler: EnrollmentHandler?) async
+    func noteRefusal(from address: Address, key: PublicKeyID) async
     func enroll(_ request: [UInt8], at address: Address, timeout: Duration) async throws(EnrollmentError) -> EnrollmentResponse
 }
 
@@ -100,20 +101,14 @@ final class CertificateService: Sendable {
     let logger: Logger
     let state = Monitor(State())
     let bootstrap: [String]
-    /// Called with the address and key of an authenticated member that says that this host's key is revoked.
-    let onRefusal: @Sendable (Address, PublicKeyID) -> Void
     private let noticeSeconds: Int
     /// Serialises everything that changes the files. It holds what the node was given last.
     let files = Mutex<ManagedCredentials?>(nil)
 
     /// Returns nil if gossip has no CA. Blocks while it reads the files.
-    init?(
-        _ node: any EnrollmentNode, _ configuration: AgentConfiguration, logger: Logger,
-        onRefusal: @escaping @Sendable (Address, PublicKeyID) -> Void
-    ) {
+    init?(_ node: any EnrollmentNode, _ configuration: AgentConfiguration, logger: Logger) {
         guard let store = CertificateStore(configuration) else { return nil }
         (self.node, self.store, self.logger) = (node, store, logger)
-        self.onRefusal = onRefusal
         noticeSeconds = configuration.certificateDays * 86_400
         bootstrap = configuration.gossip.bootstrap
         loadAdmissions()

@@ -48,12 +48,7 @@ struct AgentListeners: Sendable {
         _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
     ) async throws -> AgentListeners {
         let tokens = try TokenRegistry.open(configuration)
-        let relay = RefusalRelay()
-        let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent")) { address, key in
-            relay.report(from: address, key: key)
-            node.reviewControllers()
-        }
-        if ca != nil { _ = await node.addController { relay } }
+        let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent"))
         let joining = ca?.serveJoining(configuration)
         let effective = configuration.withEffectiveCertificates
         let certificates = CertificateMonitor(

@@ -18,6 +18,11 @@ extension NodeRuntime {
     /// The authenticated peers that have recently refused this host because its certificate is revoked.
     package func revokedBy() async -> [Address] { await ask { $0.endpoint?.trust.revokedBy ?? [] } ?? [] }
 
+    /// An authenticated member has said on the enrollment channel that this host's key is revoked.
+    package func noteRefusal(from address: Address, key: PublicKeyID) async {
+        await ask { driver -> Void in driver.endpoint?.trust.peerAnswered?(address, key, true) }
+    }
+
     /// Sets the handler of enrollment requests. Without one, clients get `EnrollmentError.notServed`.
     package func serveEnrollment(_ handler: EnrollmentHandler?) async { await ask { $0.endpoint?.enrollment.handler = handler } }
 

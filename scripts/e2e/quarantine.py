@@ -211,6 +211,23 @@ def test_derived_data(workspace: Workspace) -> None:
         victim.terminate()
 
 
+def test_dropped_suspended_index(workspace: Workspace) -> None:
+    """DROP INDEX ends the suspension and the quarantine of an index of the shared schema, and the index does not come back."""
+    victim = Victim(workspace, "", schema="")
+    shared_schema.share(victim).start()
+    victim.client().execute("CREATE TABLE rows (id INTEGER PRIMARY KEY, payload TEXT)", POISONED_INDEX)
+    victim.client().execute(POISON)
+    victim.terminate()
+    victim.fault.write_text("function")
+    victim.environment["PATINA_OTHER_SQLITE"] = "1"
+    victim.start(wait=False).supervise()
+    victim.client().execute("DROP INDEX poisoned")
+    wait_until(lambda: "suspended" not in str(victim.status().get("problems")) and not victim.quarantined(), 30, "the problems are gone")
+    victim.terminate()
+    victim.fault.write_text("")
+    check(not victim.start().has_index("poisoned"), "the dropped index is back")
+
+
 def test_online_rebuild(workspace: Workspace) -> None:
     """The rebuild for another host's index kills the agent. Other tables still follow, and dropping the index releases the entry."""
     source = shared_schema.start(workspace, "source", [])

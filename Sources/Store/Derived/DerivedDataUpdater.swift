@@ -42,7 +42,7 @@ final class DerivedDataUpdater {
     /// Descriptions of the indexes and columns that could not be rebuilt.
     var problems: [String] {
         let fix = "The agent's log names the cause: fix it, then run `patina reload`"
-        return state.suspended.map {
+        return declaredSuspended.map {
             "the index \($0.name) of table \($0.table) cannot be rebuilt and is suspended, so queries may be slower. \(fix)"
         } + state.staleTables.map { "the stored generated columns of table \($0) cannot be recomputed for all rows. \(fix)" }
     }
@@ -99,10 +99,19 @@ final class DerivedDataUpdater {
 
     /// Whether the index or table of some work still has the same definition.
     func isDefined(_ work: GuardedWork) throws(StoreError) -> Bool {
-        if state.suspended.contains(where: { $0.work == work }) { return true }
+        if declaredSuspended.contains(where: { $0.work == work }) { return true }
         for table in state.staleTables where try connection.shape(of: table)?.derivedWork == work { return true }
         if try StoredIndex.all(connection).contains(where: { $0.work == work }) { return true }
         return try MisreadDefault.all(connection).contains { $0.shape.derivedWork == work }
+    }
+
+    private var declaredSuspended: [StoredIndex] { state.suspended.filter { currentDefinition(of: $0) != nil } }
+
+    /// The shared schema may have changed since an index was suspended. Nil if its table no longer declares it.
+    private func currentDefinition(of index: StoredIndex) -> String? {
+        guard let table = catalog.table(named: index.table)?.declaration else { return index.definition }
+        guard let declared = table.physicalIndexes.first(where: { table.physicalName(of: $0) === index.name }) else { return nil }
+        return table.physicalText(of: declared)
     }
 
     // MARK: Corrupt indexes
@@ -168,9 +177,10 @@ final class DerivedDataUpdater {
         let suspended = SuspendedIndexes(connection: connection)
         var remaining: [StoredIndex] = []
         for index in try suspended.all() {
+            let definition = currentDefinition(of: index)
             do throws(StoreError) {
-                try changeDerivedData(owner, as: index.work) { () throws(StoreError) in
-                    try connection.prepareIfPossible(index.definition)?.run()
+                try changeDerivedData(owner, as: definition == nil ? nil : index.work) { () throws(StoreError) in
+                    if let definition { try connection.prepareIfPossible(definition)?.run() }
                     try suspended.forget(index)
                 }
             } catch {

@@ -44,4 +44,14 @@ import Testing
             #expect(try store.connection.integer("SELECT integrity_check = 'ok' FROM pragma_integrity_check") == 1)
         }
     }
+
+    @Test("in-place changes: a rename that would change the meaning of an index is refused")
+    func renameToLiteral() throws {
+        let harness = StoreHarness("in-place-rename")
+        let store = try harness.shared(1)
+        try store.run("CREATE TABLE t (id INTEGER PRIMARY KEY, flag, v)", "CREATE INDEX i ON t (flag = true)")
+        #expect(throws: StoreError.self) { try store.run("ALTER TABLE t RENAME v TO \"true\"") }
+        try store.run("ALTER TABLE t RENAME v TO \"false\"", "ALTER TABLE t ADD \"true\"")
+        #expect(throws: StoreError.self) { try store.run("ALTER TABLE t RENAME \"true\" TO v") }
+    }
 }

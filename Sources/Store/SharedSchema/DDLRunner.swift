@@ -271,6 +271,7 @@ struct DDLRunner {
                 StoreErrorDetail(.unsupported, table: name),
                 "\(name) is the name of a built-in table, which cannot be dropped or renamed: delete its rows instead")
         }
+        if let old, let new { try checkRenamedColumns(from: old, to: new) }
         if let new, let entry = replica.options.builtIn.entry(named: new.name) { try entry.checkChange(from: old, to: new) }
         guard let rights = context.bearer?.rights else { return }
         for table in [old, new] { if let table { try checkRights(rights, on: table.name) } }
@@ -278,6 +279,20 @@ struct DDLRunner {
         for constraint in new?.constraints ?? [] where old?.constraints.contains(constraint) != true {
             guard case .foreignKey(let key) = constraint.kind, let parent = declarations.table(id: key.parentTable) else { continue }
             try checkRights(rights, on: parent.name)
+        }
+    }
+
+    /// A rename rewrites no index, so it must not change what `true` or `false` means in one.
+    private func checkRenamedColumns(from old: DeclaredTable, to new: DeclaredTable) throws(StoreError) {
+        for (one, other) in [(old, new), (new, old)] {
+            for word in other.capturableNames.sorted() {
+                guard let column = one.column(named: word), let same = other.column(id: column.id), folded(same.name) !== word else {
+                    continue
+                }
+                throw StoreError(
+                    StoreErrorDetail(.dependentObjects, table: new.name),
+                    "a column cannot be renamed to or from \(word) while an index or generated column of table \(new.name) uses that word")
+            }
         }
     }
 

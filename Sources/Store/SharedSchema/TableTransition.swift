@@ -17,6 +17,14 @@ extension DeclaredTable {
     /// The names that the table and its indexes occupy in SQLite, in lower case.
     var occupiedNames: [String] { ([physicalName] + physicalIndexes.map(physicalName(of:))).map(folded) }
 
+    /// The words in indexes and generated columns that would start to mean a column of that name. A declared expression names columns by
+    /// id and has no strings in double quotes, which leaves only two.
+    var capturableNames: BytewiseSet {
+        let indexed = indexes.flatMap { $0.terms.map(\.expression) } + indexes.compactMap(\.predicate)
+        let texts = (indexed + columns.compactMap(\.generated?.expression)).map { folded(self.sql(of: $0)) }
+        return BytewiseSet(["true", "false"].filter { word in texts.contains { $0.containsBytes(of: word) } })
+    }
+
     /// The index of this table whose b-tree can serve as `other`.
     func physicalIndex(like other: DeclaredIndex) -> DeclaredIndex? {
         physicalIndexes.first { $0.id === other.id && $0.terms == other.terms && $0.predicate == other.predicate }
@@ -46,7 +54,7 @@ struct TableTransition {
         if size == .empty { return target }
         var next = target
         var taken = BytewiseSet(target.columns.map { folded($0.name) })
-        let rules = InPlaceRules(for: targetShape, capturableNames: capturableNames, defaults)
+        let rules = InPlaceRules(for: targetShape, capturableNames: current.capturableNames, defaults)
         next.columns = try current.columns.enumerated().map { place, column throws(StoreError) in
             guard let wanted = target.column(id: column.id) else { return dropped(column, &taken) }
             return try immediate(column, wanted, at: place, rules)
@@ -100,13 +108,6 @@ struct TableTransition {
             next.defaultSQL = wanted.defaultSQL
         }
         return next
-    }
-
-    /// A declared expression names columns by id and has no strings in double quotes, which leaves only these two words.
-    private var capturableNames: BytewiseSet {
-        let indexed = current.indexes.flatMap { $0.terms.map(\.expression) } + current.indexes.compactMap(\.predicate)
-        let texts = (indexed + current.columns.compactMap(\.generated?.expression)).map { folded(current.sql(of: $0)) }
-        return BytewiseSet(["true", "false"].filter { word in texts.contains { $0.containsBytes(of: word) } })
     }
 
     /// The form in which a new column can be added behind the stored ones; nil if it needs a rebuild.

@@ -159,17 +159,27 @@ def test_positions_cover_rebuilds(workspace: Workspace) -> None:
 
 def test_conversion_without_a_host(workspace: Workspace) -> None:
     """The converting host reports the write of a host that it could not reach, and none of that host's later writes."""
+    check_missed_write(workspace, ["ALTER TABLE users ALTER name TYPE INTEGER", "UPDATE users SET name = length(name)"])
+
+
+def test_replaced_column_without_a_host(workspace: Workspace) -> None:
+    """The same holds if a copy takes the name of a column that is kept."""
+    check_missed_write(workspace, [
+        "ALTER TABLE users ADD tmp", "UPDATE users SET tmp = name", "ALTER TABLE users RENAME name TO old_name",
+        "ALTER TABLE users RENAME tmp TO name"])
+
+
+def check_missed_write(workspace: Workspace, conversion: list[str]) -> None:
     first, second = cluster(workspace, 2, 3)
     first.terminate()
     second.client().execute("INSERT INTO users VALUES (7, 'missed')")
     second.terminate()
     first.configure("gossip", "strict_readiness = false")
     first.start()
-    conversion = ["ALTER TABLE users ALTER name TYPE INTEGER", "UPDATE users SET name = length(name)"]
     wait_until(lambda: first.client().transact(conversion).status == 200, 60, "the conversion", 0.2)
     second.start()
     wait_until(lambda: problems(second), 60, "the writer has the conversion", 0.2)
-    second.client().execute("INSERT INTO users VALUES (8, 5)")
+    second.client().execute("INSERT INTO users (id, name) VALUES (8, 5)")
     wait_for_users([first], 5)
 
     def keys(agent: Agent) -> list[list[str]]:

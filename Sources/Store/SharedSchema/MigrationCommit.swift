@@ -102,7 +102,11 @@ struct MigrationCommit {
                         // The PostgreSQL port keeps the type in an annotation.
                         let hasOtherType = kept.type !== column.type || kept.annotations != column.annotations
                         let isRewritten = hasOtherType && (written.contains(id) || hadTemporaryColumn(old, transaction, declarations))
-                        guard !new.isHidden, isRewritten || new.affinity(of: kept) != old.affinity(of: column) else { return nil }
+                        let successor = new.column(named: column.name)?.id ?? column.id
+                        let isCopied = successor !== column.id && written.contains(id)
+                        guard !new.isHidden, isRewritten || isCopied || new.affinity(of: kept) != old.affinity(of: column) else {
+                            return nil
+                        }
                         discard.subject.conversion = change
                     }
                     let fill = old.shownFill(of: column)

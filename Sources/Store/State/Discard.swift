@@ -5,7 +5,7 @@ extension ClusterRecord.Kind {
     static let schemaSeen = ClusterRecord.Kind("schema_seen")
 }
 
-/// The drop of a table or column, or the conversion of a column's values. A table whose name goes to a copy counts as converted.
+/// The drop of a table or column, or the conversion of a column's values. Either counts as converted if a copy takes its name.
 struct Discard: Hashable {
     struct Subject: Hashable {
         @Bytewise var table: String

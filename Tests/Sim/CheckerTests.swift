@@ -192,6 +192,12 @@ import Testing
             departures.isResurrection(record(4), incarnation: 1, running: nil, at: 1, processID: 1, now: .zero + $0)
         }
         #expect(late == [false, true])
+        // So may a process that runs with an earlier generation after a rollback, but only while it runs.
+        departures.speaks(alice, generation: 3, machine: 0, process: 9, hasLostData: true)
+        let rolledBack = [9, 10].map { (process: Int) in
+            departures.isResurrection(record(3), incarnation: 1, running: process, at: 1, processID: 1)
+        }
+        #expect(rolledBack == [false, true])
     }
 
     // MARK: The board

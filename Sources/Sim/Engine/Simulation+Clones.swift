@@ -10,7 +10,7 @@ extension Simulation {
         disk.wipe()
         disk.replace(files.mapValues(Optional.init))
         host.writer += hosts.count
-        host.hasLostData = true
+        (host.hasLostData, host.clonedAt) = (true, clock.now)
         host.identityFile.text = source.identityFile.text
         host.identity = source.identity
         // The schema files are copied too.

@@ -39,6 +39,7 @@ package struct Departures {
         /// True if several processes may have used this identity.
         var isAmbiguous = false
         var endedAt: Instant?
+        var hasLostData = false
     }
 
     /// How long the packets of a process that has ended may still be on their way.
@@ -58,7 +59,7 @@ package struct Departures {
         let name = Name(actor: actor, generation: generation)
         var claimant = claimants[name] ?? Claimant(machine: machine, process: process)
         if claimant.machine != machine || claimant.process != process && hasLostData { claimant.isAmbiguous = true }
-        (claimant.process, claimant.endedAt) = (process, nil)
+        (claimant.process, claimant.endedAt, claimant.hasLostData) = (process, nil, hasLostData)
         claimant.incarnation = max(claimant.incarnation, incarnation)
         claimants[name] = claimant
     }
@@ -98,10 +99,11 @@ package struct Departures {
         now: Instant = .zero
     ) -> Bool {
         guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
+        let claimant = claimants[Name(actor: record.actor, generation: record.generation)]
+        // A host whose disk was rolled back runs with an earlier generation, and an observer that has forgotten it knows no later one.
+        if gone.isForgotten, let claimant, claimant.hasLostData, running() == claimant.process { return false }
         guard record.generation == gone.generation else { return record.generation < gone.generation }
-        guard let claimant = claimants[Name(actor: record.actor, generation: record.generation)], !claimant.isAmbiguous else {
-            return false
-        }
+        guard let claimant, !claimant.isAmbiguous else { return false }
         let isInFlight = claimant.endedAt.map { now - $0 <= Self.flightTime } ?? false
         if gone.isForgotten, isInFlight || running() == claimant.process { return false }
         guard !gone.leftGracefully, claimant.process == gone.process else { return true }

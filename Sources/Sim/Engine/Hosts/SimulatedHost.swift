@@ -20,6 +20,8 @@ package final class SimulatedHost {
     let identityFile = IdentityFile()
     /// How often all files were rolled back.
     var rollbacks = 0
+    /// When the disk was last replaced with a copy of another host's.
+    var clonedAt: Instant?
     /// What the host would have in its database if it ran controllers.
     var clusterIdentity: ClusterIdentity?
     /// Name of the in-memory database, unique in this process.

@@ -202,7 +202,13 @@ public final class Subscriptions {
             throw .overloaded("the limit of \(limits.queries) subscribed queries is reached: try again later")
         }
         do throws(StoreError) {
-            let plan = try plan(for: query)
+            var plan = try self.plan(for: query)
+            if plan.tables.isEmpty {
+                // Another program may have created a view, which only the next commit announces.
+                forgetIfUnused(plan)
+                try evaluator.reloadViews()
+                plan = try self.plan(for: query)
+            }
             guard !plan.tables.isEmpty else {
                 forgetIfUnused(plan)
                 throw .statementRefused(message: Self.withoutTables, sql: "")

@@ -46,6 +46,8 @@ def test_order(workspace: Workspace) -> None:
     wait_until(lambda: "no such table: ranked" in agent.log_text(), 10, "the template waits for its view")
     with contextlib.closing(sqlite3.connect(agent.database, timeout=10)) as database:
         database.execute("CREATE VIEW ranked AS SELECT s FROM t ORDER BY n, id")
+    for suffix in ("agent", "command"):
+        wait_until((folder / f"{numbers[-1]}.{suffix}").exists, 60, f"the {suffix} renders the view before the first write")
     client = agent.client()
     client.execute("INSERT INTO t VALUES (1, 1, 'primary'), (2, 2, 'standby'), (3, 3, 'spare'), (4, 4, 'remote')")
     generator = random.Random(1)

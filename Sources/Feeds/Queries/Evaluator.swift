@@ -40,6 +40,10 @@ final class Evaluator {
         schema = SubscriptionSchema(tables: try connection.tables(), views: try connection.views(), aggregates: try connection.aggregates())
     }
 
+    func reloadViews() throws(StoreError) {
+        schema = SubscriptionSchema(tables: schema.tables, views: try connection.views(), aggregates: schema.aggregates)
+    }
+
     /// Plans a query. Falls back to full runs if SQLite rejects the rewritten statements.
     func plan(_ query: EvaluationConnection.Query) throws(StoreError) -> QueryPlan {
         let plan = QueryPlan(query, schema, mutant: mutant)

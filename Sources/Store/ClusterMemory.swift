@@ -8,10 +8,14 @@ package struct ClusterMemory: Sendable {
     package var members: [(row: MemberChanges.Row, since: Int64)]
     /// The runtime's encoding of the hosts that the node has known.
     package var knownHosts: [UInt8] = []
+    /// The host's encoding of the members that could not store the results of their health checks.
+    package var doubtedHosts: [UInt8] = []
     /// Changes when the database is restored or copied.
     package var lineage: UInt64 = 0
 
     private static let identityKey = "cluster-identity"
+    private static let knownHostsKey = "known-hosts"
+    private static let doubtedHostsKey = "doubted-hosts"
 
     package init(of store: Store) throws(StoreError) {
         try store.checkUsable()
@@ -21,15 +25,30 @@ package struct ClusterMemory: Sendable {
         identity = bits.flatMap { ClusterIdentity(bits: UInt64(bitPattern: $0)) }
         members = try MembersTable.read(store.connection)
         lineage = try Lineage.read(store.connection)
-        let stored = try store.connection.prepareUncached("SELECT value FROM __patina_meta WHERE key = 'known-hosts'")
-        while try stored.step() { knownHosts = stored.blob(0) }
+        knownHosts = try Self.read(Self.knownHostsKey, in: store)
+        doubtedHosts = try Self.read(Self.doubtedHostsKey, in: store)
     }
 
     package static func keep(knownHosts: [UInt8], in store: Store) throws(StoreError) {
+        try keep(knownHosts, as: knownHostsKey, in: store)
+    }
+
+    package static func keep(doubtedHosts: [UInt8], in store: Store) throws(StoreError) {
+        try keep(doubtedHosts, as: doubtedHostsKey, in: store)
+    }
+
+    private static func read(_ key: String, in store: Store) throws(StoreError) -> [UInt8] {
+        let stored = try store.connection.prepareUncached("SELECT value FROM __patina_meta WHERE key = '\(key)'")
+        var bytes: [UInt8] = []
+        while try stored.step() { bytes = stored.blob(0) }
+        return bytes
+    }
+
+    private static func keep(_ bytes: [UInt8], as key: String, in store: Store) throws(StoreError) {
         try store.checkUsable()
         try store.write { () throws(StoreError) in
-            let statement = try store.connection.statement("INSERT OR REPLACE INTO __patina_meta VALUES ('known-hosts', ?1)")
-            try statement.bind(1, blob: knownHosts)
+            let statement = try store.connection.statement("INSERT OR REPLACE INTO __patina_meta VALUES ('\(key)', ?1)")
+            try statement.bind(1, blob: bytes)
             try statement.run()
         }
     }

@@ -25,9 +25,11 @@ import Testing
         private let isEphemeral: Bool
 
         /// - Parameter state: the peer's since second 0, as the previous run left it; nil if it was unknown.
-        init(_ state: Member.State? = .alive, isEphemeral: Bool = false) {
+        init(_ state: Member.State? = .alive, isEphemeral: Bool = false, doubts: DiskDoubts = DiskDoubts()) {
             let rows = state.map { [(row: row(peer, $0, isEphemeral: isEphemeral), since: Instant.zero)] } ?? []
-            (tracker, self.isEphemeral) = (StandingTracker(own: own, rows: rows, settings: AvailabilitySettings()), isEphemeral)
+            tracker = StandingTracker(own: own, rows: rows, doubts: doubts, settings: AvailabilitySettings())
+            self.isEphemeral = isEphemeral
+            if doubts != DiskDoubts() { evidence = .missing }
             at(0)
         }
 
@@ -85,6 +87,19 @@ import Testing
         // After a failure it has no last known instances.
         #expect(view.at(320, .down) == .failed && view.at(330, .alive, .unpublished) == .failed && view.at(345) == .unknown(.disk))
         #expect(view.at(350, .left) == .gone)
+    }
+
+    @Test("standings: a doubt about a disk outlasts a restart of this node, and its time runs on")
+    func diskAfterRestart() {
+        let before = View()
+        before.at(10, nil, .unpublished)
+        let bytes = before.tracker.diskDoubts.bytes(now: .zero + .seconds(10), wall: 1_000_000)
+        func restarted(wall: Int64) -> View { View(doubts: DiskDoubts(bytes: bytes, now: .zero, wall: wall, limit: .seconds(300))) }
+        let (soon, late, setBack) = (restarted(wall: 1_100_000), restarted(wall: 2_000_000), restarted(wall: 0))
+        #expect(soon.at(0, .suspect) == .doubted(.disk) && soon.at(199, .alive) == .doubted(.disk) && soon.at(200) == .unknown(.disk))
+        #expect(late.at(0) == .unknown(.disk) && late.at(1, nil, .unpublished) == .unknown(.disk))
+        #expect(setBack.at(299) == .doubted(.disk) && setBack.at(300) == .unknown(.disk))
+        #expect(late.at(2, nil, .sound) == .trusted && late.tracker.diskDoubts == DiskDoubts())
     }
 
     @Test("standings: a member that is lost in an isolation is doubted, then unknown, and then failed")

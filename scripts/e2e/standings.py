@@ -215,6 +215,26 @@ def test_full_disk(workspace: Workspace) -> None:
     check_unwritable_host(workspace, agents, full_disk())
 
 
+def test_restart_keeps_doubt(workspace: Workspace) -> None:
+    """An agent that restarts, and hears nothing from a host with a full disk, does not serve that host's dead instance again."""
+    one, two = agents = hosts(workspace, one="", two="")
+    refused = two.refusing()
+    start(workspace, agents)
+    with Backend() as backend:
+        register(one, {"Name": "web", "Check": LASTING_TTL})
+        register(two, {"Name": "web", "Check": {"TCP": backend.address, "Interval": "1s"}})
+        wait_for(one, "web", ["one", "two"])
+        refused.write_text("d")
+    wait_for(one, "web", ["one"])
+    # This write is queued behind that of the doubt.
+    check_equal(put(one, "kv/key", "value")[0], 200, "a key")
+    one.kill()
+    two.kill()
+    one.start()
+    wait_until(lambda: "one" in from_api(one, "web"), PATIENCE, "one serves its own instance")
+    check_serves(one, "web", ["one"])
+
+
 def test_held_write_lock(workspace: Workspace) -> None:
     """The same holds while another program has the write lock of the database."""
     agents = hosts(workspace, one="", two="isolation_last_known_secs = 1", three="")

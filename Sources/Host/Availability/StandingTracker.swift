@@ -60,13 +60,16 @@ struct StandingTracker {
     private var copy = Copy.current
     private var ownChecks: OwnChecks?
 
-    /// - Parameter rows: the members as the previous run left them, with the time of each state change.
-    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], settings: AvailabilitySettings) {
+    /// - Parameters:
+    ///   - rows: the members as the previous run left them, with the time of each state change.
+    ///   - doubts: that run's `diskDoubts`.
+    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], doubts: DiskDoubts, settings: AvailabilitySettings) {
         (self.own, self.settings) = (own, settings)
         for (row, since) in rows where row.record.actor != own {
             var entry = Entry(host: ServiceHost(record: row.record, state: row.state, since: since, standing: .trusted))
             Self.describe(&entry, by: row)
             entry.isUnheard = row.state == .suspect
+            entry.wait = doubts.servedUntil[row.record.actor].map { Wait(doubt: .disk, isServed: true, until: $0) }
             if !row.state.isPresent { entry.wait = Wait(doubt: .restart, isServed: true, until: since + settings.restartTime) }
             entries[row.record.actor] = entry
             changes[row.record.actor] = entry.host
@@ -128,6 +131,15 @@ struct StandingTracker {
             guard let entry = entries[actor], let wait = entry.wait else { return false }
             return entry.host.state.isPresent && wait.doubt == .restart && now < wait.until
         }
+    }
+
+    var diskDoubts: DiskDoubts {
+        var doubts = DiskDoubts()
+        for actor in waiting.sorted() {
+            guard let wait = entries[actor]?.wait, wait.doubt == .disk else { continue }
+            doubts.servedUntil[actor] = wait.isServed ? wait.until : .zero
+        }
+        return doubts
     }
 
     mutating func takeChanges() -> ServiceHostChanges {
@@ -202,5 +214,36 @@ struct StandingTracker {
         (entry.isForgotten, entry.isUnheard) = (false, false)
         guard !row.attributes.isEmpty else { return }
         (entry.host.name, entry.host.region, entry.isEphemeral) = (row.attributes.host, row.attributes.region, row.attributes.isEphemeral)
+    }
+}
+
+/// The members that could not store the results of their checks. Their rows may show dead instances as passing, so a restart of this node
+/// must not make it trust them again.
+struct DiskDoubts: Equatable {
+    /// When each member's last known instances stop being served.
+    var servedUntil: [ActorID: Instant] = [:]
+
+    init() {}
+
+    /// Decoding stops at the first invalid entry.
+    ///
+    /// - Parameters:
+    ///   - wall: milliseconds since 1970.
+    ///   - limit: the longest remaining time, in case the clock was set back.
+    init(bytes: [UInt8], now: Instant, wall: Int64, limit: Duration) {
+        var reader = ByteReader(bytes)
+        while let actor = try? reader.readActor(), let end = try? reader.readVarint() {
+            servedUntil[actor] = now + .milliseconds(min(max(Int64(clamping: end) - max(wall, 0), 0), limit.milliseconds))
+        }
+    }
+
+    func bytes(now: Instant, wall: Int64) -> [UInt8] {
+        var writer = ByteWriter()
+        for actor in servedUntil.keys.sorted() {
+            let until = servedUntil[actor] ?? now
+            writer.write(actor)
+            writer.writeVarint(until > now ? UInt64(clamping: wall + (until - now).milliseconds) : 0)
+        }
+        return writer.bytes
     }
 }

@@ -52,7 +52,9 @@ package final class AvailabilityController: Controller {
             hasCredentials: environment.hasCredentials, now: now)
         roster = MemberRoster(own: own, rows: rows, membership: settings.membership, now: now)
         isolation = IsolationDetector(settings.availability, probePeriod: settings.membership.probePeriod)
-        standings = settings.runsServices ? StandingController(own: own, rows: rows, settings: settings.availability) : nil
+        let doubts = DiskDoubts(
+            bytes: database.memory?.doubtedHosts ?? [], now: now, wall: wall, limit: settings.availability.lastKnownTime)
+        standings = settings.runsServices ? StandingController(own: own, rows: rows, doubts: doubts, settings: settings.availability) : nil
         hadMembers = roster.hasRemembered
         var down: [ActorID: Instant] = [:]
         for (row, since) in rows where row.record.actor != own {

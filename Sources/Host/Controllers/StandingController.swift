@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaStore
 
 /// Runs `StandingTracker`: it passes on the members' evidence, and publishes the members for the service catalog.
 final class StandingController: Controller {
@@ -14,9 +15,11 @@ final class StandingController: Controller {
     /// A report takes time in proportion to the members, so a mere later version causes at most one in each tick.
     private var nextReport = Instant.zero
     private var isReportDue = false
+    private var storedDoubts: DiskDoubts
 
-    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], settings: AvailabilitySettings) {
-        tracker = StandingTracker(own: own, rows: rows, settings: settings)
+    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], doubts: DiskDoubts, settings: AvailabilitySettings) {
+        tracker = StandingTracker(own: own, rows: rows, doubts: doubts, settings: settings)
+        storedDoubts = doubts
     }
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
@@ -79,9 +82,20 @@ final class StandingController: Controller {
     private func publish(in context: any ControllerContext) {
         let changes = tracker.takeChanges()
         if !changes.isEmpty { context.emit(.publishHosts(changes)) }
+        storeDoubts(in: context)
         guard tracker.needsClock || isReportDue, !isTimerSet else { return }
         isTimerSet = true
         context.wake(self, at: context.now + Self.tick)
+    }
+
+    /// After a failure, the next run learns of the doubts only from its peers.
+    private func storeDoubts(in context: any ControllerContext) {
+        let doubts = tracker.diskDoubts
+        guard doubts != storedDoubts else { return }
+        storedDoubts = doubts
+        context.write(.ordinary) { [bytes = doubts.bytes(now: context.now, wall: context.wall)] store, _ throws(StoreError) in
+            try ClusterMemory.keep(doubtedHosts: bytes, in: store)
+        }
     }
 
     private static func evidence(of actor: ActorID, _ context: any ControllerContext) -> StandingTracker.Evidence {

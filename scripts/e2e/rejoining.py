@@ -1,9 +1,11 @@
 """`patina init join` on a host that is already set up (docs/guides/hosts.md)."""
 
+import json
 import shutil
 import signal
 import time
 
+from denials import expect
 from join_tokens import JoiningAgent
 from support import SCHEMA, Workspace, check, check_equal, run, time_limit, wait_until
 
@@ -17,6 +19,10 @@ def found(workspace: Workspace, name: str, *options: str) -> JoiningAgent:
 
 def create_token(host: JoiningAgent, *options: str) -> bytes:
     return host.cli("join-token", "create", *options).stdout.encode()
+
+
+def token_count(host: JoiningAgent) -> int:
+    return len(json.loads(host.output("join-token", "list", "--json"))["tokens"])
 
 
 def files(host: JoiningAgent) -> dict[str, bytes]:
@@ -139,6 +145,9 @@ def test_removed_signer(workspace: Workspace) -> None:
     workspace.wait_for_members([first, second.start()])
     wait_until(lambda: first.cli("ca", "add-signer", "second", expect=None).returncode == 0, 60, "a second signer", pause=0.5)
     token = create_token(first)
+    # A signer that has never caught up admits no host, and it must know the token.
+    expect("ready", second)
+    wait_until(lambda: token_count(second) == 2, 60, "the second signer has both tokens", pause=0.2)
     first.kill()
     second.cli("cluster", "remove", "first", "--force")
     first.start()

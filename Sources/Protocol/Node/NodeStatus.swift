@@ -42,7 +42,8 @@ extension Node {
     /// seconds before `isLevel`, which waits to hear from several peers.
     package var isLevelWithCurrentPeer: Bool {
         // A session with a wiped host's former identity reaches its empty successor. Only a probe shows who answers at an address.
-        hasStoredFetchedVersions
+        // An empty node may have been level with a peer only until that one caught up.
+        hasStoredFetchedVersions && (ledger.fingerprint != .zero || sync.peerDigests.differences.isEmpty)
             && sync.caughtUp.includes(among: membership.members, ledger) {
                 health(of: $0)?.health.hasCaughtUp == true && member($0)?.roundTrip != nil
             }

@@ -29,6 +29,17 @@ import Testing
 
     private func request(_ wants: ReadRequest.Want...) -> SyncFrame { .request(ReadRequest(wants: wants, byteLimit: 1_000)) }
 
+    @Test("sync server: an empty client's greeting, which may be old, does not show that a restarted node has caught up")
+    func emptyGreeting() {
+        func isVouchedFor(by client: VersionLedger) -> Bool {
+            let harness = SyncHarness(ledger: ledger())
+            harness.handle(.sessionOpened(id, from: Sample.address(3)))
+            harness.receive(id, greeting(client), isFirst: true)
+            return harness.sync.caughtUp.includes(among: harness.context.members, ledger()) { _ in true }
+        }
+        #expect(isVouchedFor(by: ledger()) && !isVouchedFor(by: VersionLedger()))
+    }
+
     @Test("sync server: a client with the same digest is informed of that")
     func equal() throws {
         let harness = SyncHarness(ledger: ledger())

@@ -105,6 +105,28 @@ import Testing
         try cluster.converge()
     }
 
+    @Test("migrations: a snapshot that does not fit leaves no empty table behind")
+    func unfitSnapshot() throws {
+        let cluster = try Cluster("snapshot-unfit")
+        try cluster.a.run("ALTER TABLE users ADD state TEXT", "CREATE TABLE x (id PRIMARY KEY)", "INSERT INTO x VALUES (1)")
+        #expect(cluster.b.refusal(of: try cluster.a.makeCopy())?.contains("different tables") == true)
+        #expect(try cluster.b.schemaInForce().tables.map(\.name) == ["users"])
+    }
+
+    @Test("migrations: a table of an abandoned snapshot is not declared again by DDL")
+    func abandonedSnapshot() throws {
+        let cluster = try Cluster("snapshot-abandoned")
+        try cluster.a.run("CREATE TABLE x (id PRIMARY KEY)", "INSERT INTO x VALUES (1)")
+        _ = cluster.b.ask(.write(offset: 0, try cluster.a.makeCopy()))
+        _ = cluster.b.ask(.dropTaken)
+        for ddl in ["CREATE TABLE IF NOT EXISTS x (id PRIMARY KEY)", "ALTER TABLE x ADD v", "DROP TABLE x"] {
+            #expect(#expect(throws: StoreError.self) { try cluster.b.run(ddl) }?.code == .notPossibleNow)
+        }
+        try cluster.converge()
+        try cluster.b.run("ALTER TABLE x ADD v")
+        #expect(try cluster.b.text("SELECT id FROM x") == ["1"])
+    }
+
     @Test("migrations: DDL waits with its rows for a paused table, and for another migration")
     func deferred() throws {
         let cluster = try Cluster("deferred")

@@ -37,6 +37,7 @@ struct DDLRunner {
             var notices = try replica.declarations().isShared ? [] : try seed()
             if let name = try tableOfIndex(ddl.indexName) ?? ddl.tableName {
                 if let table = catalog.table(named: name), !Table.isInternal(table.name), try !isDeclared(table) {
+                    try checkDeclarable(table)
                     notices += try declare([table])
                 } else if ddl.createsTable, replica.options.builtIn.entry(named: name) != nil, catalog.table(named: name) == nil {
                     // Other nodes may have created the table already, so its id must be its name.
@@ -124,6 +125,14 @@ struct DDLRunner {
         let (declarations, id) = (try replica.declarations(), folded(table.wireID))
         // An undeclared table gives way to a declared one of its name.
         return declarations.table(id: id) != nil || declarations.isRemoved(table: id) || declarations.table(named: table.name) != nil
+    }
+
+    /// An undeclared table whose id comes from DDL was created for a snapshot. Declaring it here would overwrite the cluster's records.
+    private func checkDeclarable(_ table: Table) throws(StoreError) {
+        guard table.wireID.containsBytes(of: "@"), folded(table.wireID) !== folded(table.name) else { return }
+        throw StoreError(
+            StoreErrorDetail(.notPossibleNow),
+            "this host is still receiving table \(table.name) from its peers: retry when it has caught up, or use another host")
     }
 
     private func declare(_ tables: [Table]) throws(StoreError) -> [String] {

@@ -36,6 +36,7 @@ struct SnapshotSchema {
                     if declared.contains(where: { $0.id !== id && folded($0.physicalName) === folded(table.name) }) {
                         throw .snapshotRefused("table \(table.name) was replaced by a migration that this node has not applied")
                     }
+                    try checkColumns(of: table, in: head)
                     ids.removeAll { $0 === id }
                 } else if !given.contains(id), replica.options.builtIn.entry(named: table.name) == nil {
                     extra.append(id)
@@ -43,6 +44,22 @@ struct SnapshotSchema {
             }
             if !extra.isEmpty { _ = try applier.apply([], discarding: extra) }
             _ = try applier.apply(ids)
+        }
+    }
+
+    /// A table with content is not changed, so a difference must be found before empty tables are created in vain.
+    private func checkColumns(of table: Table, in head: SnapshotManifest) throws(StoreError) {
+        let (id, refusal) = (folded(table.wireID), StoreError.snapshotRefused("the snapshot has different tables or columns"))
+        guard let given = head.tables.first(where: { folded($0.name) === id })?.columns.filter({ !$0.isEmpty }) else {
+            if replica.options.builtIn.entry(named: table.name) == nil { throw refusal }
+            return
+        }
+        guard BytewiseSet(given.map(folded)).sorted() === BytewiseSet(table.columns.map { folded($0.wireID) }).sorted() else {
+            throw refusal
+        }
+        guard let own = table.declaration, let declared = head.declarations?.first(where: { $0.id === id }) else { return }
+        for column in own.replicatedColumns {
+            if let other = declared.column(id: column.id), declared.affinity(of: other) != own.affinity(of: column) { throw refusal }
         }
     }
 }

@@ -4,6 +4,7 @@ import PatinaStore
 /// Runs `StandingTracker`: it passes on the members' evidence, and publishes the members for the service catalog.
 final class StandingController: Controller {
     private static let tick = Duration.milliseconds(250)
+    private static let storeRetryPause = Duration.seconds(5)
 
     /// For this host's health report.
     private(set) var evidence: CheckEvidence?
@@ -16,6 +17,8 @@ final class StandingController: Controller {
     private var nextReport = Instant.zero
     private var isReportDue = false
     private var storedDoubts: DiskDoubts
+    /// When to repeat a write of `storedDoubts` that has failed.
+    private var storeRetry: Instant?
 
     init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], doubts: DiskDoubts, settings: AvailabilitySettings) {
         tracker = StandingTracker(own: own, rows: rows, doubts: doubts, settings: settings)
@@ -83,18 +86,21 @@ final class StandingController: Controller {
         let changes = tracker.takeChanges()
         if !changes.isEmpty { context.emit(.publishHosts(changes)) }
         storeDoubts(in: context)
-        guard tracker.needsClock || isReportDue, !isTimerSet else { return }
+        guard tracker.needsClock || isReportDue || storeRetry != nil, !isTimerSet else { return }
         isTimerSet = true
         context.wake(self, at: context.now + Self.tick)
     }
 
-    /// After a failure, the next run learns of the doubts only from its peers.
     private func storeDoubts(in context: any ControllerContext) {
         let doubts = tracker.diskDoubts
-        guard doubts != storedDoubts else { return }
-        storedDoubts = doubts
+        guard doubts != storedDoubts || storeRetry.map({ $0 <= context.now }) == true else { return }
+        (storedDoubts, storeRetry) = (doubts, nil)
         context.write(.ordinary) { [bytes = doubts.bytes(now: context.now, wall: context.wall)] store, _ throws(StoreError) in
             try ClusterMemory.keep(doubtedHosts: bytes, in: store)
+        } then: { [self] result, context in
+            guard case .failure(let failure) = result, failure != .closed else { return }
+            storeRetry = context.now + Self.storeRetryPause
+            publish(in: context)
         }
     }
 

@@ -169,7 +169,7 @@ extension Simulation {
 
     func replaceIdentity(of host: SimulatedHost) {
         host.writer += hosts.count
-        host.hasLostData = true
+        (host.hasLostData, host.clonedAt) = (true, nil)
         host.clusterIdentity = nil
         var identities = host.nodeRandom.fork("identity", UInt64(host.writer))
         host.identity = ActorID.random(using: &identities)

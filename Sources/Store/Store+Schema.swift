@@ -15,7 +15,10 @@ extension Store {
     /// - Throws: `StoreError.schema`, with file and line, for a declaration that cannot be parsed or replicated, or that would lose data.
     public func applySchema(_ files: [SchemaFile], allowDestructive: Bool = false) throws(StoreError) -> SchemaReport {
         try checkUsable()
-        if isSchemaShared { return try sharedSchema.compareWithSharedSchema(files) }
+        if isSchemaShared {
+            if !derived.problems.isEmpty { try derived.retryDerivedData(self) }
+            return try sharedSchema.compareWithSharedSchema(files)
+        }
         var report = try apply(files, allowDestructive: allowDestructive)
         let declared = BytewiseSet(files.flatMap(\.tableNames).map(folded))
         report.undeclaredTables = SchemaDescriber(replica: replica).applicationTables.map(\.name).filter { !declared.contains(folded($0)) }

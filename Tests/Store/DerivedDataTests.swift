@@ -106,6 +106,24 @@ final class DerivedDataTests {
         #expect(try folder.open().derivedDataProblems.isEmpty)
     }
 
+    @Test("derived data: under a shared schema, a reload retries a suspended index, also after its table was renamed")
+    func sharedSchema() throws {
+        let harness = StoreHarness("derived-shared")
+        let first = try harness.shared(1, at: .file(folder.path))
+        try first.run("CREATE TABLE t (id INTEGER PRIMARY KEY, v)", "CREATE INDEX i ON t (abs(v))")
+        replaceFunction(of: first.connection)
+        try first.run("INSERT INTO t VALUES (2, \(Self.overflow))")
+        try first.write { () throws(StoreError) in try DerivedStamp.remove(first.connection) }
+        first.close()
+        let store = try harness.shared(1, at: .file(folder.path))
+        try store.run("ALTER TABLE t RENAME TO u")
+        _ = try store.applySchema([])
+        #expect(store.derivedDataProblems.count == 1)
+        try store.run("DELETE FROM u")
+        _ = try store.applySchema([])
+        #expect(try store.text("SELECT tbl_name FROM sqlite_schema WHERE name = 'i'") == ["u"] && store.derivedDataProblems.isEmpty)
+    }
+
     @Test("derived data: a corrupt index is rebuilt and the write retried", arguments: ["alone", "together", "merge"])
     func corrupt(way: String) throws {
         let inserted = try writeWithOtherSQLite(Self.partial, "INSERT INTO t VALUES (1, -1), (2, -2)", keepsStamp: true)

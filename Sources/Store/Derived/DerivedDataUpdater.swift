@@ -107,11 +107,13 @@ final class DerivedDataUpdater {
 
     private var declaredSuspended: [StoredIndex] { state.suspended.filter { currentDefinition(of: $0) != nil } }
 
-    /// The shared schema may have changed since an index was suspended. Nil if its table no longer declares it.
+    /// The shared schema may have changed since an index was suspended. Nil if no table declares it any more.
     private func currentDefinition(of index: StoredIndex) -> String? {
-        guard let table = catalog.table(named: index.table)?.declaration else { return index.definition }
-        guard let declared = table.physicalIndexes.first(where: { table.physicalName(of: $0) === index.name }) else { return nil }
-        return table.physicalText(of: declared)
+        for table in catalog.tables.compactMap(\.declaration) {
+            guard let declared = table.physicalIndexes.first(where: { table.physicalName(of: $0) === index.name }) else { continue }
+            return table.physicalText(of: declared)
+        }
+        return catalog.table(named: index.table)?.declaration == nil ? index.definition : nil
     }
 
     // MARK: Corrupt indexes
@@ -165,6 +167,8 @@ final class DerivedDataUpdater {
     /// Recomputes stale stored columns and creates suspended indexes, as far as the rows allow it now.
     func retryDerivedData(_ owner: some TransactionOwner) throws(StoreError) {
         if !state.staleTables.isEmpty {
+            // DDL may have renamed them.
+            if catalog.isShared { state.staleTables = try DerivedData(connection).tables }
             for table in state.staleTables {
                 guard let cause = try recomputeStoredColumns(of: table, owner) else {
                     state.staleTables.removeAll { $0 === table }

@@ -33,6 +33,9 @@ struct DigestTracker: Sendable {
     /// True if a peer with this digest has nothing new. That is always so for the empty ledger.
     func covers(_ digest: Fingerprint) -> Bool { digest == .zero || covered.contains(digest) }
 
+    /// This node has had versions.
+    var coversVersions: Bool { covered.count > (covered.contains(.zero) ? 1 : 0) }
+
     /// Records a peer's digest. Returns the resulting difference, if there is one.
     mutating func heard(_ digest: Fingerprint, from actor: ActorID, now: Instant) -> Difference? {
         let index = differences.firstIndex { $0.actor == actor }

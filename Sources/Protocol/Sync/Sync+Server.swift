@@ -48,9 +48,6 @@ extension Sync {
             guard removals.barring(greeting.actor) == nil else { return reset(served[index].id, now: now, into: &outputs) }
             served[index].actor = greeting.actor
             answer(greeting, isFirst: true, at: index, ledger: context.ledger, into: &outputs)
-            // The greeting of a new peer may have waited for this node to start, while that peer caught up elsewhere. Its empty digest must
-            // not pass as proof that this node has caught up. A node that is new itself waits for more peers anyway.
-            if greeting.fingerprint == .zero, !hasCaughtUp, !caughtUp.awaitsBootstrap { break }
             // The client's digest may show that it has versions for this node too.
             if greeting.actor != actor { heard(greeting.fingerprint, from: greeting.actor, now: now, into: &outputs) }
         case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, ledger: context.ledger, into: &outputs)

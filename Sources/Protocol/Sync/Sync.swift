@@ -256,6 +256,11 @@ public struct Sync {
     }
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
+        // A new peer's greeting or ping may have waited for this node to restart, while that peer caught up elsewhere. Only a session
+        // shows whether it is still empty. A node that is new itself waits for more peers instead.
+        if !hasCaughtUp, digest == .zero, !caughtUp.awaitsBootstrap, peerDigests.coversVersions {
+            return visit(peer, now: now, into: &outputs)
+        }
         if round.newcomer == peer { round.newcomer = nil }
         if caughtUp.awaitsBootstrap { caughtUp.heardDigest(at: now) }
         if peerDigests.covers(digest) { hasNothingNew(peer, now: now) }

@@ -31,13 +31,15 @@ UNIT_TESTS := scripts/unit-tests.sh '$(WAITING)'
 PHASE := PHASES=.build/phases.txt scripts/phase.sh
 # Has a folder of its own, because `make test` does not need it.
 SCHEMATHESIS := .venv/schemathesis-4.32.5
+# The Python environment of `make docs`, which needs neither Swift nor the tools of the tests.
+MKDOCS := .build-docs
 PACKAGE = DENO="$(abspath .venv/bin/deno)" .venv/bin/python3 scripts/packages/run.py
 # Comes with the toolchain. The library has no `main`, because the fuzzer has one.
 LIBFUZZER = $(wildcard $(dir $(realpath $(shell command -v $(SWIFT))))../lib/clang/*/lib/linux/libclang_rt.fuzzer_no_main-$(shell uname -m).a)
 COMMA := ,
 FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sources
 
-# No target is a file, except the folder of Schemathesis.
+# No target is a file, except those that install Schemathesis and MkDocs.
 .PHONY: $(shell sed -nE 's/^([a-z][a-z0-9-]*):.*/\1/p' Makefile)
 
 ##@ Everyday
@@ -83,11 +85,14 @@ lint: deps ## Check the formatting of Swift files; lint and type-check the Pytho
 format: ## Format all Swift files in place
 	$(SWIFT) format --in-place --recursive --parallel $(FORMATTED)
 
-packages: release deps-packages ## Write Debian packages, an archive, an image and the client libraries to dist (ONLY="debian image")
+docs: $(MKDOCS)/installed.txt ## Build the manual as a static site with search, in .build/site (SOURCE_URL=URL links to source code)
+	@$(MKDOCS)/bin/python3 scripts/docs/build.py --source-url "$(SOURCE_URL)"
+
+packages: release deps-packages docs ## Write Debian packages, an archive, an image, the manual and the client libraries to dist (ONLY="debian image")
 	@$(PACKAGE) $(ONLY)
 
-clean: ## Delete what was built, and the Python environment
-	rm -rf .build .build-previous Benchmarks/.build .venv dist runs
+clean: ## Delete what was built, and the Python environments
+	rm -rf .build .build-previous $(MKDOCS) Benchmarks/.build .venv dist runs
 	git worktree prune
 
 ##@ Building and set-up
@@ -103,6 +108,11 @@ deps-nightly:
 
 deps-packages:
 	@scripts/install-dependencies.sh --for packages
+
+$(MKDOCS)/installed.txt: scripts/docs/requirements.txt
+	python3 -m venv --clear $(MKDOCS)
+	$(MKDOCS)/bin/python3 -m pip install --quiet --disable-pip-version-check --no-deps --requirement $<
+	@cp $< $@
 
 build: deps ## Build everything for debugging
 	$(SWIFT) build $(DEBUGGING)

@@ -94,6 +94,7 @@ def image(dist: pathlib.Path, work: pathlib.Path) -> None:
     layout.mkdir()
     run(["tar", "-xf", file, "-C", layout])
     run(["umoci", "unpack", "--image", f"{layout}:{run(['umoci', 'list', '--layout', layout]).stdout.strip()}", bundle])
+    check((bundle / "rootfs/usr/share/doc/patina/index.html").is_file(), "the image lacks the manual")
     programs = [path.name for path in sorted((bundle / "rootfs").rglob("*")) if path.is_file() and os.access(path, os.X_OK)]
     check_equal(programs, ["corrosion", "patina"], "the programs of the image")
     (named,) = json.loads((layout / "manifest.json").read_text())

@@ -46,6 +46,19 @@ def manual(dist: pathlib.Path, work: pathlib.Path) -> None:
     check(["sim", "run"] in commands, f"the commands were not found: {commands}")
 
 
+def documentation(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """the Debian package and an archive have the site, every page that the executable names, and scenarios that run"""
+    run(["dpkg-deb", "--extract", min(dist.glob("patina_*.deb")), work])
+    run(["tar", "-xzf", dist / "patina-manual.tar.gz", "-C", work])
+    patina = work / "usr/bin/patina"
+    named = sorted({path.decode() for path in re.findall(rb"docs/[\w/-]+\.md", patina.read_bytes())})
+    check(named, "the executable names no page")
+    for folder in (work / "usr/share/doc/patina", work / "patina-manual"):
+        missing = [path for path in ["index.html", "assets/search-index.js", *named] if not (folder / path).is_file()]
+        check_equal(missing, [], f"files that {folder} lacks")
+        run([patina, "sim", "run", folder / "scenarios/mistakes/lost-increments-repaired.toml"], cwd=work)
+
+
 def monitoring(dist: pathlib.Path, work: pathlib.Path) -> None:
     """the Debian package and an archive have the alert rules, the dashboard and the page that the alerts link to"""
     run(["dpkg-deb", "--extract", min(dist.glob("patina_*.deb")), work])

@@ -88,7 +88,7 @@ def main() -> int:
         roots.fetch_dependencies(bare, list(dependencies.SERVERS))
         return [(name, story.__doc__, functools.partial(story, bare))]
 
-    outside = of_dist(contents.lintian, contents.manual, contents.monitoring, contents.clients)
+    outside = of_dist(contents.lintian, contents.manual, contents.documentation, contents.monitoring, contents.clients)
     if arguments.again and is_wanted("same_bytes"):
         outside.append(("same_bytes", contents.same_bytes.__doc__, lambda _: contents.same_bytes(dist, arguments.again)))
     try:

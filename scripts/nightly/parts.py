@@ -76,6 +76,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
     previous = settings.previous_patina or settings.previous
     return [
         Part("e2e", "The end-to-end tests that are marked as nightly", [e2e("--nightly")], [INSTALL, *release]),
+        Part("docs", "The manual's site and its search, in a browser", [e2e("manual_site.")], [INSTALL, *release, make("docs")]),
         Part("debug", "The unit tests in the debug build, with its assertions", [make("test-debug")]),
         Part("trace-hashes", "The debug and the optimised build give the same trace hashes",
              [e2e("--debug-patina", ".build/debug/patina", "simulation.debug_build")], [*release, make("build")]),

@@ -8,6 +8,7 @@ import re
 import time
 from typing import NamedTuple
 
+import documentation
 import files
 import linking
 import manual
@@ -70,6 +71,7 @@ def _program(edition: Edition, executable: pathlib.Path) -> Tree:
         "usr/lib/systemd/system/patina.service": File((PACKAGING / "systemd/patina.service").read_bytes()),
         "usr/share/doc/patina/changelog.gz": File(files.compressed((ROOT / "CHANGELOG.md").read_bytes())),
         "usr/share/doc/patina/examples/config.toml": File(output(executable, "config", "sample", environment={}).encode()),
+        **documentation.tree(documentation.INSTALLED),
         **monitoring.tree("usr/share/patina/monitoring"),
     }
     for shell, path in COMPLETIONS.items():

@@ -4,6 +4,7 @@ import json
 import pathlib
 import time
 
+import documentation
 import files
 from files import File, Folder, Link, Tree
 from system import ROOT, architecture, output
@@ -50,6 +51,7 @@ def _content(executable: pathlib.Path, terms: str) -> Tree:
         "usr/bin/corrosion": Link("patina"),
         "usr/bin/patina": File(executable.read_bytes(), 0o755),
         "usr/share/doc/patina/licenses.txt": File(terms.encode()),
+        **documentation.tree(documentation.INSTALLED),
         **_time_zones(),
         "var/lib/corrosion": FOR_ANY_USER,
         "var/lib/patina": FOR_ANY_USER,

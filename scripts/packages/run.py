@@ -2,7 +2,8 @@
 """Makes what Patina is installed from, out of the objects of `make release`: scripts/packages/run.py [PART ...]
 
 debian: packages for Debian 12 and 13. archive: one file that runs alone, laid out like a release of Corrosion. image: that file for
-containers. clients: a wheel and an archive for npm. These four are the default. sources: what must be offered beside archive and image.
+containers. manual: the site of `make docs`, which the Debian package and the image contain too. clients: a wheel and an archive for npm.
+These five are the default. sources: what must be offered beside archive and image.
 
 The same commit, toolchain and Debian packages give the same bytes. Files have the time of the last commit, or SOURCE_DATE_EPOCH.
 """
@@ -19,6 +20,7 @@ import tempfile
 
 import clients
 import debian
+import documentation
 import files
 import gnutls
 import image
@@ -29,7 +31,7 @@ import notices
 import sqlite
 from system import ROOT, PackagingError, architecture, debian_release, output
 
-USUAL_PARTS = ["debian", "archive", "image", "clients"]
+USUAL_PARTS = ["debian", "archive", "image", "manual", "clients"]
 CHECKSUMS = "checksums.txt"
 
 
@@ -61,6 +63,10 @@ class Maker:
         self._forget("patina-*.oci.tar")
         file = self.destination / f"patina-{self._version}-{architecture()}.oci.tar"
         image.make(self._static, self._notices, self._version, self.time, self._folder("image"), file)
+
+    def manual(self) -> None:
+        archive = files.tar(files.with_folders(documentation.tree("patina-manual")), self.time)
+        (self.destination / "patina-manual.tar.gz").write_bytes(files.compressed(archive))
 
     def clients(self) -> None:
         self._forget("patina_client-*.whl", "patina-client-*.tgz")

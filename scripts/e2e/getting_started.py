@@ -27,6 +27,7 @@ class Reader:
         (programs / "patina").symlink_to(workspace.patina)
         self.environment = {"PATH": f"{programs}:{os.environ['PATH']}"}
         blocks = re.findall(r"(?ms)^```(\w+)\n(.*?)^```", (workspace.root / page).read_text())
+        self.last_block = dict(blocks)
         # A command is one line, or a line with its here-document.
         lines = [line for language, text in blocks if language == "sh" for line in re.findall(r"(?m)^.*<<'EOF'\n(?s:.*?)^EOF$|^.+", text)]
         # The executable under test is already built.
@@ -53,16 +54,21 @@ class Reader:
 
 
 def test_readme(workspace: Workspace) -> None:
-    """README.md: a write on one node is read on another, the status lists the cluster, and a simulation writes its report."""
+    """README.md: a write and a service reach other nodes, and the scenario fails and is explained as shown."""
     reader = Reader(workspace, "README.md")
-    start, write, read, status, psql, simulate = reader.commands
+    start, write, read, psql, register, services, look_up, simulate, explain = reader.commands
     cluster = reader.start_cluster(start)
     reader.run(write)
     reader.wait_for(read, "hello")
-    reader.wait_for(status, "3 hosts")
     reader.wait_for(psql.replace("PGPORT", reader.postgres_ports[0]), "HELLO")
+    reader.run(register)
+    reader.wait_for(services, "web\tpassing")
+    reader.wait_for(look_up, "web|127.0.0.1:8080")
     check_equal(stop(cluster, signal.SIGINT), 0, "exit code of the cluster")
-    reader.run(simulate)
+    (workspace.directory / "seats.toml").write_text(reader.last_block["toml"])
+    printed = reader.run(simulate) + reader.run(explain)
+    shown = ".*".join(re.escape(part.strip()) for part in reader.last_block["text"].split("…"))
+    check(re.search(shown, printed, re.DOTALL), f"the README shows other output than this:\n{printed}")
     check((workspace.directory / "report/report.html").exists(), "the simulation wrote no report")
 
 

@@ -51,6 +51,7 @@ def test_navigation_and_redirects(workspace: Workspace) -> None:
 def test_named_paths(workspace: Workspace) -> None:
     """The site, which the packages ship, has every page and scenario that a message or a guide names."""
     texts = [file.read_text() for pattern in ("Sources/**/*.swift", "docs/guides/*.md") for file in workspace.root.glob(pattern)]
+    texts = [re.sub(r"(?m)^ *//.*", "", text) for text in texts]
     named = {path for text in texts for path in re.findall(r"docs/[\w/-]+\.md|scenarios/[\w/-]+\.toml", text)}
     check(named, "no path was found")
     check_equal(named - set(content.files(workspace.root)), set(), "paths that are not shipped")
@@ -106,7 +107,10 @@ def test_browser(workspace: Workspace) -> None:
 
         wait_for(f"{site}/docs/reference/scenarios.html#swarm")
         check_equal(search("<b>(xyzzy[\\"), [], "results for nonsense")
-        for query, expected in {"latest_write_wins": "/consistency.html#", "How do I restore a backup?": "/guides/backup.html#"}.items():
+        for query, expected in [
+            ("latest_write_wins", "/consistency.html#"), ("shutdown_timeout", "/configuration.html#"),
+            ("How do I restore a backup?", "/guides/backup.html#"),
+        ]:
             found = search(query)
             check(any(expected in url for url in found[:3]), f"the results for {query!r} are {found}")
         page.call("Input.dispatchKeyEvent", type="keyDown", key="Enter")

@@ -21,9 +21,9 @@ function loadIndex() {
   });
 }
 
-// Matches at the start of a word, or of a part of a name such as db.latest_write_wins.
+// Matches at the start of a word, or of a part of a name such as db.latest_write_wins. An underscore also matches a space.
 function prefixPattern(text) {
-  return new RegExp("(?<![a-z0-9])" + text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"), "gi");
+  return new RegExp("(?<![a-z0-9])" + text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&").replaceAll("_", "[_ ]"), "gi");
 }
 
 // Drops common endings, so that "restoring" also finds "restore".
@@ -41,7 +41,8 @@ function score(section, terms, phrase) {
     if (points === 0) return 0;
     total += points / terms.length;
   }
-  return (total + 2 * has(section.title, phrase) + has(section.text, phrase)) * (USER_PAGES.test(section.url) ? 1 : 0.5);
+  total += 2 * has(section.title, phrase) + has(section.defines, phrase) + has(section.text, phrase);
+  return total * (USER_PAGES.test(section.url) ? 1 : 0.5);
 }
 
 function element(name, ...children) {

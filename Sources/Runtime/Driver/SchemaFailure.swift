@@ -63,7 +63,7 @@ extension NodeRuntime {
         }
         if store.isSchemaShared {
             noting(nil)
-            return files.isEmpty ? SchemaReport() : try store.applySchema(files)
+            return try store.applySchema(files)
         }
         if try store.schemaSeed(in: files) != nil {
             var report = SchemaReport()

@@ -66,7 +66,7 @@ let package = Package(
             name: "PatinaSimEngine",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "PatinaDiscovery", "PatinaJSON", "CSQLite",
+                "PatinaDiscovery", "PatinaTrust", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Engine", swiftSettings: strict),
         .target(

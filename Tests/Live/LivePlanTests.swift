@@ -73,6 +73,7 @@ import Testing
         }
         if FaultKind.agents.contains(where: { $0.name == name }) {
             lines += ["[node]", "defaults = \"agent\""]
+            if FaultKind.trust.contains(where: { $0.name == name }) { lines.append("ca.lifetime = \"10s\"") }
             lines = lines.map { $0.hasPrefix("beyond = ") ? "beyond = \"keys\"" : $0 }
         }
         let scenario = try Self.scenario(lines.joined(separator: "\n"))

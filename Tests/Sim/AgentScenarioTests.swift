@@ -92,7 +92,7 @@ import Testing
             #expect(drawn.swarm == SwarmSettings())
             #expect(try Scenario.parse(drawn.canonical, file: "again.toml").canonical == all.drawn(seed: seed).canonical)
         }
-        let draws = (UInt64(1)...60).map { Set(all.features(seed: $0).map(\.name)) }
+        let draws = (UInt64(1)...200).map { Set(all.features(seed: $0).map(\.name)) }
         for (place, feature) in SwarmFeature.all.enumerated() {
             for other in SwarmFeature.all[..<place] {
                 let isExcluded = feature.exclusions.contains { $0.feature == other.name }

@@ -82,6 +82,11 @@ enum FaultSamples {
         // Only what is larger than the path notices that it is narrow.
         var overrides = name == "mtu" ? ["workload.0.row=2KiB"] : []
         if FaultKind.agents.contains(where: { $0.name == name }) { overrides.append("node.defaults=agent") }
+        if FaultKind.trust.contains(where: { $0.name == name }) {
+            overrides += ["node.ca.lifetime=10s", "topology.join.via=first", "topology.join.over=100ms"]
+            let preparation = name == "remove-signer" ? "\"add-signer\"\nselect = \"node:1\"" : "\"create-join-token\""
+            timing += "\n[[fault]]\nat = \"2s\"\nkind = \(preparation)"
+        }
         if name == "absence" { overrides += ["fault.it.beyond=keys", "fault.it.by=1s", "node.db.key_retention=3s"] }
         let scenario = try FaultSamples.scenario(FaultSamples.lines(kind) + "\n" + timing, overrides: overrides)
         #expect(try Scenario.parse(scenario.canonical, file: "again.toml").canonical == scenario.canonical)

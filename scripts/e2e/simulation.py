@@ -218,6 +218,8 @@ HOST_MUTANTS = {
     "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",
     "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",
     "rebuilds-postponed": "statements see new definitions",
+    "removed-signer-admits": "removed signers admit nobody", "denials-forgotten": "stored revocations hold",
+    "signer-by-name": "only add-signer makes a signer", "admissions-ignored": "admitted hosts rejoin",
 }
 
 

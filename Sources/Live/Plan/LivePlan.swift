@@ -119,6 +119,8 @@ struct LivePlan: Sendable {
                 ("disk.simulated", DiskFault.needsOwnDisk)
             } else if machine.tombstones != .zero || machine.maintenance != MaintenanceConfiguration() {
                 ("disk.tombstone_retention or disk.maintenance_interval", "agents configure it in hours, which is too long for a run")
+            } else if settings.certificateSeconds != nil {
+                ("ca.lifetime", "the agents of a live run have fixed certificates")
             } else if settings.hasSimulatedTimes {
                 ("retentions or availability keys", "only the simulator reads them")
             } else if machine.connectTimeout != NodeSettings.Machine().connectTimeout {

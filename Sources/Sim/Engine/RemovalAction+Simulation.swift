@@ -9,6 +9,10 @@ extension RemovalAction: SimulatedFault {
         guard let author = candidates.first(where: { $0.isUp && $0.pausedBy == 0 && $0.process?.node.ownRemoval == nil }),
             let process = author.process, let store = process.store
         else { return }
+        if simulation.trust != nil, case .remove = manner {
+            for node in nodes { SimulatedOperator(in: simulation, authors: [author.index], firing: firing)?.remove(simulation.hosts[node]) }
+            return
+        }
         let removals = nodes.compactMap { removal(of: simulation.hosts[$0], by: author) }
         guard !removals.isEmpty else { return }
         do throws(StoreError) {

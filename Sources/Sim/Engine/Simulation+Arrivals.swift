@@ -4,7 +4,7 @@ import PatinaProtocol
 extension Simulation {
     func datagramArrives(from: Int, to: Int, bytes: [UInt8]) {
         let host = hosts[to]
-        guard host.isUp else { return }
+        guard host.isUp, !host.drops(from: hosts[from]) else { return }
         timeline.trace.record(.datagram, host: to, at: clock.now, bytes: bytes)
         referee.metrics.delivered(bytes: bytes.count)
         deliver(.datagramReceived(from: hosts[from].address, bytes: bytes), to: host)
@@ -13,7 +13,7 @@ extension Simulation {
     func messageArrives(_ message: SimulatorEvent.Message) {
         let host = hosts[message.to]
         let wasReset = transport.isPaced && transport.connections[message.connection].epoch != message.epoch
-        guard host.processID == message.toProcessID, host.isUp, !wasReset else {
+        guard host.processID == message.toProcessID, host.isUp, !wasReset, !host.drops(from: hosts[message.from]) else {
             referee.metrics.messagesLost += 1
             return
         }

@@ -51,6 +51,7 @@ extension Simulation {
         case .preparation: process.core.handle(.prepared, now: clock.now)
         case .listeners:
             for controller in process.agent?.controllers ?? [] { process.core.controllers?.add(controller, now: clock.now) }
+            if let controller = host.trust?.controller { process.core.controllers?.add(controller, now: clock.now) }
             host.services?.listen()
         case .migrationRetry: process.agent?.migration.resume.take()?(nil)
         case .schemaReading:
@@ -97,7 +98,8 @@ extension Simulation {
     func mirror(at host: SimulatedHost, isStarting: Bool = false) {
         guard removals != nil || agents != nil, let process = host.process, let store = process.store else { return }
         // The next call retries a failed read.
-        if var records = (try? process.records.next(in: store)) ?? (isStarting ? [] : nil) {
+        let changed = if let trust { trust.nextRecords(at: host, in: store, isStarting: isStarting) } else { try? process.records.next(in: store) }
+        if var records = changed ?? (isStarting ? [] : nil) {
             removals?.review(&records, at: host, isStarting: isStarting, in: self)
             process.core.take(records, now: clock.now)
         }

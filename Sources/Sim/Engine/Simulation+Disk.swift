@@ -79,12 +79,12 @@ extension Simulation {
             case .full: disk.faults.capacity = 0
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
-                let isSpared = action.losesNothing && !othersHaveAll(of: host)
+                let isSpared = action.losesNothing && !othersHaveAll(of: host, host.process?.store?.ledger)
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
                     faultEffects.mark(firing)
-                    replace(disk, of: host, action)
+                    replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node])
                 }
             }
         }
@@ -117,13 +117,13 @@ extension Simulation {
         }
     }
 
-    private func replace(_ disk: SimulatedDisk, of host: SimulatedHost, _ action: DiskAction) {
+    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil) {
         agents?.availability.dataLost(at: host)
-        agents?.services?.databaseReplaced(at: host, by: action.fault)
-        switch action.fault {
+        agents?.services?.databaseReplaced(at: host, by: fault)
+        switch fault {
         case .wipe:
             wipe(disk, of: host)
-        case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index], reservation)
+        case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation)
         case .clone(let source):
             agents?.reads.isSuspended = true
             clone(hosts[source], onto: host, disk)
@@ -132,8 +132,8 @@ extension Simulation {
     }
 
     /// True if other running nodes durably have every version that this one has.
-    private func othersHaveAll(of host: SimulatedHost) -> Bool {
-        guard let ledger = host.process?.store?.ledger else { return false }
+    func othersHaveAll(of host: SimulatedHost, _ ledger: VersionLedger?) -> Bool {
+        guard let ledger else { return false }
         // A clone uses the same version numbers for different changes.
         guard !hosts.contains(where: { $0 !== host && $0.identity == host.identity }) else { return false }
         let departing = agents == nil ? [] : faults.occurrences.flatMap(\.departingNodes)
@@ -185,6 +185,7 @@ extension Simulation {
         host.hasLostData = true
         losses.databases[host.index] = copy?.schema
         if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
+        if reservation == .old, let snapshot = copy?.credentials { trust?.rollBack(host, to: snapshot) }
         if reservation == .lost { host.identityFile.text = nil }
         if agents != nil, reservation != .old { return restoreBackup(of: backup, to: disk, of: host, keepsFiles: reservation == .kept) }
         var contents: NamedFiles<[UInt8]?> = [:]
@@ -283,6 +284,7 @@ struct DiskCopy {
     /// The tables and columns of its database at that time.
     let schema: SchemaLosses.Database?
     let identities: String?
+    let credentials: TrustCluster.Snapshot?
 }
 
 extension DiskFault.File {

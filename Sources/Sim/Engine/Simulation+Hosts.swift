@@ -53,6 +53,7 @@ extension Simulation {
             try preload(store, of: host)
             let database = try OpenedDatabase(store, in: scenario)
             adopt(store.actor, at: host)
+            try trust?.open(host, store, database)
             let core = makeHost(at: host, settings, database, store: store, hasAppliedFiles: !isPostponed)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
@@ -65,6 +66,7 @@ extension Simulation {
             beginMaintenance(at: host)
             oracle.noteSurvivors(of: host)
         } catch {
+            host.trust.take()?.end()
             if openingFailed(at: host, error) { return false }
             stores.failures.append("node:\(host.index) could not open its store at \(clock.now): \(error)")
             return false
@@ -82,6 +84,7 @@ extension Simulation {
             for: database, network: 1, address: host.address, bootstrap: host.secondCluster?.bootstrap ?? host.bootstrap, seed: seeds.next()
         )
         if !settings.runsControllers { configuration.clusterIdentity = host.clusterIdentity }
+        if let denials = host.trust?.denials { configuration.clusterIdentity = denials.identity }
         if host.settings.machine.mutant == .clusterIdentityIgnored { configuration.membership.mutants = .identityIgnored }
         configuration.chaos = scenario.chaos.configuration
         store?.chaos = Chaos(configuration.chaos, random: host.nodeRandom.fork("store", UInt64(host.processID)))
@@ -124,6 +127,7 @@ extension Simulation {
         agents?.processEnds(at: host)
         timeline.trace.record(.crashed, host: host.index, at: clock.now)
         count(process.node.auditStatus)
+        host.trust.take()?.end()
         host.process = nil
         process.queries?.abandon()
         for client in host.clients { client.disconnected() }

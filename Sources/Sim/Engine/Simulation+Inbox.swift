@@ -77,6 +77,7 @@ extension Simulation {
             .subscriptionTurn(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _), .transactionFinishes(let host, _),
             .resolvesClone(let host, _, _), .reportsHealth(let host, _), .controllerWork(let host, _, _):
             host
+        case .enrollment(let step): step.host
         case .datagram(_, let to, _): to
         case .clientReads(let transaction): transaction.node
         case .message(let message): message.to

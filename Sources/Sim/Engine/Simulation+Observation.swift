@@ -40,6 +40,7 @@ extension Simulation {
         }
         removals?.checkMembers(in: self)
         agents?.checkPeriodically()
+        trust?.checkPeriodically()
         if let agents { for host in hosts { agents.read(at: host, losses: losses) } }
         timeline.heap.push(.invariantCheck, at: (clock.now + Referee.checkInterval).nanoseconds)
     }
@@ -73,6 +74,7 @@ extension Simulation {
         marks.add(transport.network.marks)
         referee.marks = marks
         referee.finish(self)
+        trust?.finish()
         let ofAgents = agents?.finish() ?? []
         oracle.check(losses: losses)
         stores.markInconclusiveWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)

@@ -59,6 +59,7 @@ extension Simulation {
         case .savedMembers: break
         case .failed(let reason):
             timeline.trace.record(number: .max)
+            if case .apply(let chunks, _) = task { host.trust?.denials.take(unmerged: chunks) }
             if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
         // The failure may have ended the process.

@@ -31,6 +31,8 @@ public final class Simulation {
     let sharedSchema: SharedSchemaChecker?
     /// Nil unless the scenario selects an agent's defaults.
     let agents: AgentChecks?
+    /// Nil unless the scenario has a CA.
+    private(set) var trust: TrustCluster?
     package let hosts: [SimulatedHost]
     /// The host number of each actor.
     @exclusivity(unchecked) package var hostOf: [ActorID: Int] = [:]
@@ -110,12 +112,15 @@ public final class Simulation {
         preload()
         subscribers.add(workloads.subscribers)
         if scenario.runsServices { ServiceCluster.install(in: self) }
+        trust = TrustCluster(in: self, random: root.fork("keys"))
         scheduleEverything()
     }
 
     deinit {
         for host in hosts {
             host.services?.end()
+            host.trust.take()?.end()
+            host.inbox = Inbox()
             host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
@@ -204,6 +209,7 @@ public final class Simulation {
             if let process = hosts[host].process, process.agent?.services != nil { performOutputs(of: process, at: hosts[host]) }
         case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
         case .controllerWork(let host, let processID, let work): finish(work, at: hosts[host], processID: processID)
+        case .enrollment(let step): trust?.handle(step)
         case .sample: sample()
         }
     }

@@ -27,6 +27,12 @@ package struct HostOutcome: Sendable {
     package var deadInstances: UInt64 = 0
     package var bridgedRestarts: UInt64 = 0
     package var watchedChanges: UInt64 = 0
+    package var renewals: UInt64 = 0
+    package var rotations: UInt64 = 0
+    package var joins: UInt64 = 0
+    package var refusedJoins: UInt64 = 0
+    package var keptRevocations: UInt64 = 0
+    package var rejoined: UInt64 = 0
 
     package init() {}
 
@@ -57,6 +63,12 @@ package struct HostOutcome: Sendable {
         metric("host.dead_instances", "times that a host had to omit an instance") { $0.deadInstances },
         metric("host.bridged_restarts", "answers that depended on the instances of restarting hosts") { $0.bridgedRestarts },
         metric("host.watched_changes", "changed answers that a watcher behind a load balancer received") { $0.watchedChanges },
+        metric("host.renewals", "certificates that signers renewed") { $0.renewals },
+        metric("host.rotations", "CA rotations that completed") { $0.rotations },
+        metric("host.joins", "new machines that joined with a token") { $0.joins },
+        metric("host.refused_joins", "new machines whose token was refused") { $0.refusedJoins },
+        metric("host.kept_revocations", "revocations that a starting host had stored, and its database had lost") { $0.keptRevocations },
+        metric("host.rejoined", "hosts that ran with an expired certificate, and had to be members at the end") { $0.rejoined },
     ]
 
     private static func metric(
@@ -88,6 +100,10 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case caughtUpMigrations = "migrations wait for catch-up"
     case revertedValues = "a revert restores all values"
     case newDefinitions = "statements see new definitions"
+    case revocations = "stored revocations hold"
+    case removedSigners = "removed signers admit nobody"
+    case signers = "only add-signer makes a signer"
+    case rejoining = "admitted hosts rejoin"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -115,6 +131,10 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .revertedValues: ("a revert restores every value that the drop had seen", "a revert left values out")
         case .newDefinitions:
             ("a statement sees its transaction’s DDL, whatever the table’s size", "a statement saw a table’s old definition")
+        case .revocations: ("a host never accepts a key or token whose revocation it has stored", "a host forgot a revocation")
+        case .removedSigners: ("a removed signer admits no host after a restart", "a removed signer admitted a host")
+        case .signers: ("only the hosts that an operator has chosen are signers", "a host became a signer without add-signer")
+        case .rejoining: ("every admitted host rejoins by itself while a signer is left", "an admitted host stayed locked out")
         }
     }
 }

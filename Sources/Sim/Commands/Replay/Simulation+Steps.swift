@@ -73,6 +73,7 @@ extension Simulation {
         case .subscriptionTurn(let host, _): "node \(host): subscriptions are updated"
         case .reportsHealth(let host, _): "node \(host) reports its health"
         case .controllerWork(let host, _, _): "node \(host): a timer or a job of its controllers"
+        case .enrollment(let step): "node \(step.host): a step of a handshake, an enrollment request or a join"
         case .sample: "the recorder samples the nodes"
         case .storeBreaks(let host, _, let reason): "node \(host): the store is broken: \(reason)"
         case .schemaWork(let host, _): "node \(host): a step of background schema work"
@@ -93,6 +94,7 @@ extension Simulation {
             .transactionFinishes(let host, _), .schemaWork(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _),
             .resolvesClone(let host, _, _), .reportsHealth(let host, _), .sendQueueReady(_, let host, _), .controllerWork(let host, _, _):
             host == node
+        case .enrollment(let step): step.host == node
         case .datagram(let from, let to, _): from == node || to == node
         case .message(let message), .messageRetry(let message): message.from == node || message.to == node
         default: true

@@ -56,6 +56,7 @@ package enum SimulatorEvent {
     /// A node receives its periodic health report.
     case reportsHealth(host: Int, processID: Int)
     indirect case controllerWork(host: Int, processID: Int, ControllerWork)
+    indirect case enrollment(EnrollmentStep)
     /// The recorder takes a sample for the time series.
     case sample
 
@@ -92,6 +93,20 @@ package enum ControllerWork {
     case schemaReading
     case migrationRetry
     case job(HostJob)
+}
+
+/// A step of a handshake, an enrollment request or a join. It needs no process, because a joining machine has none yet.
+package struct EnrollmentStep {
+    package let host: Int
+    /// What arrives, for the trace hash.
+    let bytes: [UInt8]
+    let run: () -> Void
+}
+
+extension Timeline {
+    func schedule(at time: Instant, on host: Int, bytes: [UInt8] = [], _ step: @escaping () -> Void) {
+        heap.push(.enrollment(EnrollmentStep(host: host, bytes: bytes, run: step)), at: max(time, clock.now).nanoseconds)
+    }
 }
 
 /// One unit of a simulated stream: its opening, data, its end or a reset.

@@ -21,6 +21,8 @@ package final class WallClock: @unchecked Sendable {
         return result
     }
 
+    var seconds: Int { Int(nanoseconds / 1_000_000_000) }
+
     package func step(by duration: Duration) { offset += duration.nanoseconds }
 
     func drift(by partsPerMillion: Int, firing: Int) { drifts.append((firing, partsPerMillion, clock.now)) }

@@ -16,7 +16,7 @@ extension SimulatedHost {
         )
         (host.availability, host.keyRetention, host.schema) = (settings.availability, settings.keyRetention, scenario.schema)
         (host.runsControllers, host.withheld, host.mutant) = (machine.isAgent, withheldFeatures, machine.mutant?.ofHost)
-        host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey)
+        host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey || credentials != nil)
         host.store.wallClock = { wall.nanoseconds }
         (host.store.identity, host.store.simulated, host.store.synchronous) = (identity, true, machine.synchronous)
         (host.store.tombstoneRetention, host.store.latestWriteWins) = (machine.tombstoneRetention, settings.latestWriteWins)
@@ -44,6 +44,7 @@ extension SimulatedHost {
             return store.waitingVersions - (store.isPausing ? (try? store.tableReplication().waitingVersions) ?? 0 : 0)
         }
         environment.hasAppliedFiles = hasAppliedFiles
+        trust?.configure(&environment)
         return environment
     }
 

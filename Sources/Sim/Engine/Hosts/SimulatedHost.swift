@@ -10,7 +10,7 @@ package final class SimulatedHost {
     package let address: Address
     /// The actor ID. It changes when the disk is wiped.
     @exclusivity(unchecked) package var identity: ActorID
-    package let bootstrap: [Address]
+    package internal(set) var bootstrap: [Address]
     /// Set during a `reused-address` fault: the actor from before it, and the bootstrap list that applies instead.
     var secondCluster: (formerActor: ActorID, bootstrap: [Address])?
     /// The bootstrap list names no other host.
@@ -18,6 +18,12 @@ package final class SimulatedHost {
     /// The versions that the last process had when it ended; nil if the disk has lost some since, or if nothing checks them.
     var lastLedger: VersionLedger?
     let identityFile = IdentityFile()
+    /// Nil unless the scenario has a CA.
+    @exclusivity(unchecked) var credentials: MachineCredentials?
+    /// The same, and nil while the host is down. It precedes `process`, whose node starts with its denials.
+    var trust: TrustProcess?
+    /// How often a machine with a new name has joined in this one's place.
+    var renames = 0
     /// How often all files were rolled back.
     var rollbacks = 0
     /// When the disk was last replaced with a copy of another host's.
@@ -165,10 +171,17 @@ package final class SimulatedHost {
     }
 
     /// The host name and the key of the certificate. Neither changes when the disk is wiped.
-    var name: String { "node-\(index)" }
+    var name: String { renames == 0 ? "node-\(index)" : "node-\(index)-\(renames + 1)" }
     var keyID: PublicKeyID {
+        if let credentials { return credentials.key }
         guard let key = PublicKeyID(bytes: ActorID(high: 0, low: UInt64(index)).bytes) else { preconditionFailure("a key ID has 16 bytes") }
         return key
+    }
+
+    /// Whether data that is already in flight from a peer is dropped, because this host has revoked its certificate.
+    func drops(from peer: SimulatedHost) -> Bool {
+        guard let credentials, let other = peer.credentials else { return false }
+        return credentials.standing(of: other.presented) == .revoked
     }
 
     /// What the node advertises about the host, apart from its features and its process.

@@ -23,8 +23,8 @@ package final class SimulatedTransport {
     @exclusivity(unchecked) private(set) var cutSeed: UInt64
     /// Disables the backoff after a refused handshake, for the mutant `retry-at-once`.
     var retriesAtOnce = false
-    /// False until some host has revoked a key.
-    @exclusivity(unchecked) private var hasRevocations = false
+    /// False until some host has revoked a key, unless the scenario has a CA.
+    @exclusivity(unchecked) private var checksCertificates = false
     let hosts: [SimulatedHost]
     let timeline: Timeline
     let clock: VirtualClock
@@ -36,6 +36,7 @@ package final class SimulatedTransport {
         let nodeLinks = NodeLinks(scenario: scenario, settings: hosts.map(\.settings))
         network = Network(scenario: scenario, random: root.fork("link"), nodeLinks: nodeLinks)
         isPaced = nodeLinks != nil
+        checksCertificates = scenario.node.certificateSeconds != nil
         var cuts = root.fork("session cuts")
         cutSeed = cuts.next()
         (self.hosts, self.timeline, self.referee) = (hosts, timeline, referee)
@@ -72,15 +73,22 @@ package final class SimulatedTransport {
     func revoke(_ keys: [PublicKeyID], at host: SimulatedHost) {
         host.revokedKeys = keys
         guard !keys.isEmpty else { return }
-        hasRevocations = true
+        checksCertificates = true
+        closeRefusedConnections(of: host)
+    }
+
+    func closeRefusedConnections(of host: SimulatedHost) {
         for index in host.connections where connections[index].isEstablished {
-            if isRevoked(between: hosts[connections[index].left], and: hosts[connections[index].right]) { lose(index, initiator: nil) }
+            let peer = hosts[connections[index].left == host.index ? connections[index].right : connections[index].left]
+            if isRefused(between: peer, and: host) { lose(index, initiator: nil) }
         }
     }
 
     @inline(__always)
-    private func isRevoked(between left: SimulatedHost, and right: SimulatedHost) -> Bool {
-        hasRevocations && (left.revokedKeys.contains(right.keyID) || right.revokedKeys.contains(left.keyID))
+    private func isRefused(between client: SimulatedHost, and server: SimulatedHost) -> Bool {
+        guard checksCertificates else { return false }
+        if client.credentials != nil { return !authenticates(client, with: server) }
+        return client.revokedKeys.contains(server.keyID) || server.revokedKeys.contains(client.keyID)
     }
 
     // MARK: Datagrams
@@ -97,7 +105,7 @@ package final class SimulatedTransport {
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             return
         }
-        if hasRevocations, isRevoked(between: host, and: hosts[to]) {
+        if checksCertificates, isRefused(between: host, and: hosts[to]) {
             return recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
         }
         var departure = departure(from: host, to: to)
@@ -205,7 +213,7 @@ package final class SimulatedTransport {
         if !connections[index].isEstablished, let refused = refusals[.init(connection: index, host: host.index)], refused.notBefore > now {
             next = refused.notBefore
         } else if peer.isUp, peer.pausedBy == 0,
-            network.hasCuts && network.isRefused(between: host.index, and: to) || isRevoked(between: host, and: peer)
+            network.hasCuts && network.isRefused(between: host.index, and: to) || isRefused(between: host, and: peer)
         {
             next = refuse(index, from: host, to: peer)
         } else if peer.isUp, peer.pausedBy == 0, !network.hasCuts || !network.isCut(between: host.index, and: to) {

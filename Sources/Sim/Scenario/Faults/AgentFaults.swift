@@ -35,7 +35,7 @@ extension FaultKind {
             },
             put,
             absence,
-        ] + services
+        ] + services + trust
 
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command

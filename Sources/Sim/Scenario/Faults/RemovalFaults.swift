@@ -13,7 +13,7 @@ package struct RemovalAction: FaultAction {
 }
 
 extension FaultKind {
-    private static let author = FaultKey("by", .selector, .selector(.all), "the command runs on the first of these nodes that is running")
+    static let author = FaultKey("by", .selector, .selector(.all), "the command runs on the first of these nodes that is running")
     private static let recordsNotLive = "the checks of a live run know only the writes of its workloads, and a removal is not one of them"
 
     /// The fault kinds that write removal records.

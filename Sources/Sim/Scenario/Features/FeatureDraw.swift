@@ -29,9 +29,10 @@ struct FeatureDraw {
         (self.enabled, self.random) = (enabled, random)
         nodes = 3 + self.random.below(3)
         let hasTombstones = enabled.contains("tombstones")
-        windows = hasTombstones ? [Self.warmup ... .seconds(12), .seconds(45) ... .seconds(50)] : [Self.warmup ... .seconds(27)]
+        let end = enabled.contains("certificates") ? 44 : 27
+        windows = hasTombstones ? [Self.warmup ... .seconds(12), .seconds(45) ... .seconds(50)] : [Self.warmup ... .seconds(end)]
         hasCalmPeriod = enabled.contains("services") && !["tombstones", "keys", "dropped-tables"].contains(where: enabled.contains)
-        heal = .seconds(hasTombstones ? 56 : hasCalmPeriod ? 68 : 33)
+        heal = .seconds(hasTombstones ? 56 : hasCalmPeriod ? 68 : end + 6)
         set("topology.nodes", "\(nodes)")
         set("run.warmup", Self.warmup)
         drain(for: .seconds(50))

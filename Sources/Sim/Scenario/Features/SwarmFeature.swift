@@ -20,15 +20,16 @@ package struct SwarmFeature: Sendable {
     var otherProbes: [Probe] = []
     /// The earlier features that it is never combined with. The reason is a limit that the manual states, or an open case.
     package var exclusions: [(feature: String, reason: String)] = []
+    /// If set, `*` enables it in one of this many seeds. It then displaces the features that it excludes.
+    var rarity: Int?
     let draw: @Sendable (inout FeatureDraw) -> Void
 
     /// What only real agents run. The manual's section on the simulator's limits says why.
     package static let leftOut = (
-        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI"],
-        recordKinds: ["ca", "admission", "revocation", "rotation-proof", "join-token", "join-token-revocation", "join-token-use"]
+        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI"], recordKinds: [] as [String]
     )
 
-    package static let all = network + machines + data + controllers
+    package static let all = network + machines + data + controllers + [certificates]
 
     package var probes: [Probe] {
         let faults = faultKinds.map { kind in
@@ -52,11 +53,12 @@ extension Scenario {
         let percent = [20, 50, 90][choice.below(3)]
         var enabled = swarmFeatures.filter { feature in
             var random = root.fork("enables \(feature.name)")
+            if let rarity = feature.rarity, !swarm.features.contains(feature.name) { return random.below(rarity) == 0 }
             return random.below(100) < percent
         }
         for feature in enabled {
             for (other, _) in feature.exclusions where enabled.count(where: { $0.name == other || $0.name == feature.name }) == 2 {
-                let loser = choice.below(2) == 0 ? other : feature.name
+                let loser = feature.rarity != nil || choice.below(2) == 0 ? other : feature.name
                 enabled.removeAll { $0.name == loser }
             }
         }

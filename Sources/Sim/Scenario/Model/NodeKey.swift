@@ -16,6 +16,7 @@ struct NodeKey: Sendable {
     static let all: [NodeKey] = [defaults] + membership + broadcast + sync + limits + machine + database + network + lifecycle + controllers
 
     static let defaultsKey = "defaults"
+    static let lifetimeKey = "ca.lifetime"
     private static let copyKey = "sync.copy_above"
     private static let conditionsKey = "swim.conditions"
     private static let coldKey = "transport.cold"
@@ -57,6 +58,14 @@ struct NodeKey: Sendable {
         duration("availability.error_time", \.availability.errorTime),
         duration("availability.restart_time", \.availability.restartTime),
         duration("availability.write_delay", \.availability.writeDelay),
+        NodeKey(name: lifetimeKey, example: "whole seconds from 10s to 1000h, like \"20s\", or \"none\"") { value, settings in
+            guard case .string(let text) = value else { return false }
+            let time = Quantity.duration(text)?.components
+            settings.certificateSeconds = time.map { Int($0.seconds) }
+            return time.map { $0.seconds >= 10 && $0.attoseconds == 0 } ?? (text == "none")
+        } text: {
+            TOMLText.quote($0.certificateSeconds.map { Quantity.print(Duration.seconds($0)) } ?? "none")
+        },
     ]
 
     private static let membership: [NodeKey] = [
@@ -303,7 +312,7 @@ struct NodeKey: Sendable {
                 // At the top level, suggest group names as well as keys.
                 let groups = [
                     "swim", "broadcast", "sync", "limits", "db", "disk", "clock", "cpu", "transport", "network", "availability", "where",
-                    defaultsKey,
+                    "ca", defaultsKey,
                 ]
                 let qualified = all.first { $0.name.hasSuffix("." + entry.key) }?.name
                 let near = Spelling.nearest(to: name, among: all.map(\.name) + (prefix.isEmpty ? groups : [])) ?? qualified

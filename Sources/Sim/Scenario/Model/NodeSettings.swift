@@ -14,6 +14,8 @@ public struct NodeSettings: Hashable, Sendable {
     package var availability = AvailabilitySettings()
     package var dropRetention = SharedSchemaOptions().dropRetention
     package var keyRetention = KeyValueTable.retention
+    /// The lifetime of the hosts' certificates; nil if the cluster has no CA.
+    package var certificateSeconds: Int?
 
     public init() {}
 
@@ -104,6 +106,9 @@ public struct NodeSettings: Hashable, Sendable {
 }
 
 extension Scenario {
+    /// How long after the last fault every admitted host must be a member again.
+    package static let rejoinTime = Duration.seconds(60)
+
     /// The value of `disk.synchronous` for reports, or `mixed` if `[[node.where]]` changes it for some nodes.
     package var durability: String {
         let isMixed = nodeOverrides.contains { override in

@@ -32,6 +32,10 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case lagIgnored = "lag-ignored"
     case archivesTrusted = "archives-trusted"
     case rebuildsPostponed = "rebuilds-postponed"
+    case removedSignerAdmits = "removed-signer-admits"
+    case denialsForgotten = "denials-forgotten"
+    case signerByName = "signer-by-name"
+    case admissionsIgnored = "admissions-ignored"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -67,6 +71,10 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .lagIgnored: "a host drops data before it has caught up"
         case .archivesTrusted: "a host reverts the drop of a column from an archive that lacks values"
         case .rebuildsPostponed: "a large table keeps its old definition until its transaction has committed"
+        case .removedSignerAdmits: "a signer admits hosts although it was removed, or has not caught up"
+        case .denialsForgotten: "a starting host does not read its denial file, so it knows only the revocations in its database"
+        case .signerByName: "a host with a signer's name and address counts as that signer"
+        case .admissionsIgnored: "a signer renews only the keys of the members that it lists now"
         }
     }
 }

@@ -7,8 +7,8 @@ extension ScenarioReader {
     func validateAgents(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
         let needs = "needs \(NodeKey.defaultsKey) = \"agent\" in [node]"
         let overridden = scenario.nodeOverrides.flatMap(\.settings).map(\.key)
-        guard !overridden.contains(NodeKey.defaultsKey) else {
-            throw source.error(at: [.key("node"), .key("where")], "\(NodeKey.defaultsKey) applies to all nodes: set it in [node]")
+        if let key = [NodeKey.defaultsKey, NodeKey.lifetimeKey].first(where: overridden.contains) {
+            throw source.error(at: [.key("node"), .key("where")], "\(key) applies to all nodes: set it in [node]")
         }
         let suitsFeatures =
             scenario.node.machine.isAgent && scenario.schema.map(\.text) == [Scenario.builtInSchema] && scenario.faults.isEmpty
@@ -26,6 +26,15 @@ extension ScenarioReader {
                 throw source.error(at: [.key("node")], "\(key.name) \(needs)")
             }
             return
+        }
+        for (index, fault) in scenario.faults.enumerated() {
+            let place: [PathStep] = [.key("fault"), .index(index), .key("kind")]
+            if scenario.node.certificateSeconds == nil {
+                guard FaultKind.trust.contains(where: { $0.name == fault.kind }) else { continue }
+                throw source.error(at: place, "a fault of kind \(fault.kind) needs \(NodeKey.lifetimeKey) in [node]")
+            } else if fault.kind == "reused-address" || fault.values["revoke"] == .word("no") {
+                throw source.error(at: place, "this fault models a cluster without mTLS: remove it, or \(NodeKey.lifetimeKey) in [node]")
+            }
         }
         guard !scenario.sharesVersions else {
             throw source.error(

@@ -49,6 +49,11 @@ let package = Package(
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         .target(name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", swiftSettings: strict),
         .target(
+            name: "PatinaTasks", dependencies: ["PatinaCore", "PatinaStore", "PatinaHost"], path: "Sources/Tasks", swiftSettings: strict),
+        .target(
+            name: "PatinaTrust", dependencies: ["PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaHost", "PatinaTasks"],
+            path: "Sources/Trust", swiftSettings: strict),
+        .target(
             name: "PatinaDiscovery",
             dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost"],
             path: "Sources/Discovery", swiftSettings: strict),
@@ -66,7 +71,7 @@ let package = Package(
             name: "PatinaSimEngine",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "PatinaDiscovery", "PatinaJSON", "CSQLite",
+                "PatinaDiscovery", "PatinaTrust", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Engine", swiftSettings: strict),
         .target(
@@ -298,7 +303,7 @@ if Context.environment["PATINA_OPTIMISED"] != nil {
     // No request, write or simulated event spends its time in these, so they are optimised for size.
     let cold: Set = [
         "PatinaTOML", "PatinaHCL", "PatinaCommandLine", "PatinaSchema", "PatinaSimScenario", "PatinaSimReport", "PatinaSim",
-        "PatinaPostgresCatalog", "PatinaAgent", "PatinaLive", "patina",
+        "PatinaPostgresCatalog", "PatinaTrust", "PatinaAgent", "PatinaLive", "patina",
     ]
     for target in package.targets {
         if target.type == .test {

@@ -19,8 +19,8 @@ struct PresentedChain: Sendable {
 
     /// - Parameter now: seconds since 1970, by the verifier's clock.
     func standing(roots: [DERCertificate], revocations: RevocationList = RevocationList(), now: Int) -> ClientStanding {
-        guard let root = roots.first(where: { $0.key == issuers.last }) else { return .rejected("its issuer is unknown") }
         if revocations.bars(key, issuers: issuers) { return .revoked }
+        guard let root = roots.first(where: { $0.key == issuers.last }) else { return .rejected("its issuer is unknown") }
         return isValid(at: now) && root.isValid(at: now) ? .member : .expired
     }
 }

@@ -8,7 +8,7 @@ extension SwarmFeature {
         metrics: ["host.renewals", "host.rotations", "host.joins", "host.refused_joins", "host.kept_revocations", "host.rejoined"],
         exclusions: excluding("its checks or retentions assume that running hosts reach each other and agree on the time", timeBound)
             + excluding("it could take the last signer away", ["removals", "rollbacks"])
-            + excluding("its hosts have no certificates of their own", ["upgrades", "reused-addresses", "clones"])
+            + excluding("its hosts' certificates are not modelled", ["upgrades", "reused-addresses", "clones"])
             + excluding("it is expensive, and independent of certificates", ["long-handovers", "large-writes", "conflicts", "subscriptions"]),
         rarity: 8
     ) { draw in

@@ -15,7 +15,7 @@ import Testing
 
     @Test(
         "certificates: the scenario of each mutant passes without it, with the same trace each time",
-        arguments: [ScenarioMutant.removedSignerAdmits, .denialsForgotten, .signerByName, .admissionsIgnored])
+        arguments: [ScenarioMutant.removedSignerAdmits, .denialsForgotten, .signersByName, .membersRenewedOnly])
     func withoutMutant(mutant: ScenarioMutant) throws {
         let scenario = try negative(mutant)
         let report = Simulation(scenario: scenario, seed: 1).run()
@@ -25,7 +25,7 @@ import Testing
 
     @Test("certificates: without a signer the hosts lose each other, and need not rejoin")
     func noSigner() throws {
-        let simulation = Simulation(scenario: try negative(.admissionsIgnored, "fault.0.select=node:0", "fault.0.for=forever"), seed: 1)
+        let simulation = Simulation(scenario: try negative(.membersRenewedOnly, "fault.0.select=node:0", "fault.0.for=forever"), seed: 1)
         #expect(simulation.run().valid)
         #expect(simulation.hosts.map(\.aliveMembers.count) == [0, 1, 1])
     }

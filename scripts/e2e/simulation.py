@@ -219,7 +219,7 @@ HOST_MUTANTS = {
     "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",
     "rebuilds-postponed": "statements see new definitions",
     "removed-signer-admits": "removed signers admit nobody", "denials-forgotten": "stored revocations hold",
-    "signer-by-name": "only add-signer makes a signer", "admissions-ignored": "admitted hosts rejoin",
+    "signers-by-name": "only add-signer makes a signer", "members-renewed-only": "admitted hosts rejoin",
 }
 
 

@@ -56,7 +56,9 @@ extension BackupAction: SimulatedFault {
         for node in nodes {
             let host = simulation.hosts[node]
             let copy = host.disk.map {
-                DiskCopy(files: $0.copy(), schema: simulation.losses.databases[node], identities: host.identityFile.text, credentials: simulation.trust?.snapshot(of: host))
+                DiskCopy(
+                    files: $0.copy(), schema: simulation.losses.databases[node], identities: host.identityFile.text,
+                    credentials: simulation.trust?.snapshot(of: host))
             }
             simulation.backups[mark]?[node] = copy
         }

@@ -98,7 +98,8 @@ extension Simulation {
     func mirror(at host: SimulatedHost, isStarting: Bool = false) {
         guard removals != nil || agents != nil, let process = host.process, let store = process.store else { return }
         // The next call retries a failed read.
-        let changed = if let trust { trust.nextRecords(at: host, in: store, isStarting: isStarting) } else { try? process.records.next(in: store) }
+        let changed =
+            if let trust { trust.nextRecords(at: host, in: store, isStarting: isStarting) } else { try? process.records.next(in: store) }
         if var records = changed ?? (isStarting ? [] : nil) {
             removals?.review(&records, at: host, isStarting: isStarting, in: self)
             process.core.take(records, now: clock.now)

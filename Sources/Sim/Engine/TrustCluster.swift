@@ -39,7 +39,8 @@ final class TrustCluster {
         let machines = hosts.map { _ in SimulatedCryptography(table: table, machine: table.makeKey()) }
         let root = try machines[0].makeRoot(generation: 0, now: now)
         for (host, crypto) in zip(hosts, machines) {
-            let leaf = try root.issueMember(for: crypto.machine.bytes, hosts: [host.address.host], now: now, end: now + Self.invitationSeconds)
+            let leaf = try root.issueMember(
+                for: crypto.machine.bytes, hosts: [host.address.host], now: now, end: now + Self.invitationSeconds)
             host.credentials = MachineCredentials(crypto, roots: root.certificate.pem, chain: leaf.pem, wall: host.wall)
         }
         let (ca, signerKey) = try ClusterCA.founding(

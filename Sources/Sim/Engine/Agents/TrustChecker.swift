@@ -86,7 +86,9 @@ final class TrustChecker {
         // A signer that has met an uninformed peer, or that does not wait for peers, cannot know of its removal until it is told.
         let mustWait = !host.isFirst && host.settings.availability.isStrict
         let mustKnow = hasStored(.key(host.keyID), host, by: start) || !process.wasAccepted && (mustWait || !process.refusingPeers.isEmpty)
-        if removed.contains(host.keyID), mustKnow { findings.violated(.removedSigners, "node:\(host.index) was removed, and admits a host") }
+        if removed.contains(host.keyID), mustKnow {
+            findings.violated(.removedSigners, "node:\(host.index) was removed, and admits a host")
+        }
     }
 
     // MARK: Signers

@@ -52,6 +52,7 @@ struct SimulatedCryptography: Cryptography {
     let table: CertificateTable
     /// The machine's host key.
     let machine: PublicKeyID
+    let clockTolerance = 3_600
 
     func sha256(_ message: [UInt8]) -> [UInt8] {
         var (hasher, writer) = (Fingerprint.Hasher(), ByteWriter())
@@ -124,7 +125,7 @@ struct SimulatedCryptography: Cryptography {
         -> CertificateTable.Entry
     {
         guard let key = PublicKeyID(bytes: key), let issuer = PublicKeyID(bytes: issuer) else { throw CAError("the key is invalid") }
-        return CertificateTable.Entry(role: role, key: key, issuer: issuer, start: now - DERCertificate.clockTolerance, end: end)
+        return CertificateTable.Entry(role: role, key: key, issuer: issuer, start: now - clockTolerance, end: end)
     }
 
     private func certificate(_ entry: CertificateTable.Entry, serial: [UInt8]) -> DERCertificate {

@@ -34,13 +34,7 @@ final class TrustProcess: TrustDriver {
         let owner = Denials.Owner(actor: database.actor, keys: [credentials.key], bootstrap: host.bootstrap.map(\.description))
         denials = DenialKeeper(saved ?? Denials(), owner: owner, memory: database.memory) { credentials.files.denials = $0 }
         try read(store)
-        let trustMutant: TrustMutant? =
-            switch mutant {
-            case .removedSignerAdmits: .removedSignerAdmits
-            case .signerByName: .signerByName
-            case .admissionsIgnored: .renewsOnlyListedMembers
-            default: nil
-            }
+        let trustMutant = mutant.flatMap { TrustMutant(rawValue: $0.rawValue) }
         controller = TrustController(
             self, actor: database.actor, name: host.name, bootstrap: host.bootstrap, crypto: credentials.crypto, storage: storage,
             rootKeys: storage, random: host.nodeRandom.fork("trust", UInt64(host.processID)), mutant: trustMutant)

@@ -73,7 +73,8 @@ extension SimulatedTransport {
         let standing = peer.standing(of: own.credentials.presented)
         guard standing == .member || standing == .revoked else { return false }
         let isRefusal = standing == .revoked
-        if server.pausedBy == 0, !network.isCut(between: client.index, and: server.index), own.noteAnswer(of: server, isRefusal: isRefusal) {
+        if server.pausedBy == 0, !network.isCut(between: client.index, and: server.index), own.noteAnswer(of: server, isRefusal: isRefusal)
+        {
             timeline.schedule(at: clock.now, on: client.index) { [clock, processID = client.processID] in
                 guard client.processID == processID else { return }
                 client.process?.core.controllers?.peerAnswered(from: server.address, key: peer.key, isRefusal: isRefusal, now: clock.now)

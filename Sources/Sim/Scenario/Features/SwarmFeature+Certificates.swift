@@ -9,7 +9,8 @@ extension SwarmFeature {
         exclusions: excluding("its checks or retentions assume that running hosts reach each other and agree on the time", timeBound)
             + excluding("it could take the last signer away", ["removals", "rollbacks"])
             + excluding("its hosts' certificates are not modelled", ["upgrades", "reused-addresses", "clones"])
-            + excluding("it is expensive, and independent of certificates", ["long-handovers", "large-writes", "conflicts", "subscriptions"]),
+            + excluding(
+                "it is expensive, and independent of certificates", ["long-handovers", "large-writes", "conflicts", "subscriptions"]),
         rarity: 8
     ) { draw in
         draw.set("node.ca.lifetime", among: "10s", "16s")

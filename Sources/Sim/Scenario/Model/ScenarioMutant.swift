@@ -34,8 +34,8 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case rebuildsPostponed = "rebuilds-postponed"
     case removedSignerAdmits = "removed-signer-admits"
     case denialsForgotten = "denials-forgotten"
-    case signerByName = "signer-by-name"
-    case admissionsIgnored = "admissions-ignored"
+    case signersByName = "signers-by-name"
+    case membersRenewedOnly = "members-renewed-only"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -73,8 +73,8 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .rebuildsPostponed: "a large table keeps its old definition until its transaction has committed"
         case .removedSignerAdmits: "a signer admits hosts although it was removed, or has not caught up"
         case .denialsForgotten: "a starting host does not read its denial file, so it knows only the revocations in its database"
-        case .signerByName: "a host with a signer's name and address counts as that signer"
-        case .admissionsIgnored: "a signer renews only the keys of the members that it lists now"
+        case .signersByName: "a host with a signer's name and address counts as that signer"
+        case .membersRenewedOnly: "a signer renews only the keys of the members that it lists now"
         }
     }
 }

@@ -18,6 +18,8 @@ extension JoinAction: SimulatedFault {
 /// A new machine that runs `init join` at the address of a stopped one, and replaces it if that succeeds.
 final class PendingJoin {
     private static let bootTime = Duration.seconds(1)
+    /// How often it checks whether the old disk may be discarded.
+    private static let pollPause = Duration.milliseconds(250)
 
     let firing: Int
     private(set) var attempt: JoinAttempt?
@@ -63,7 +65,9 @@ final class PendingJoin {
             cluster.findings.outcome.refusedJoins += 1
             cluster.note("`patina init join` failed: \(error)", at: host)
         case .success(let grant):
-            guard !action.losesNothing || simulation.othersHaveAll(of: host, host.lastLedger) else { return }
+            guard !action.losesNothing || simulation.othersHaveAll(of: host, host.lastLedger) else {
+                return schedule(at: simulation.now + Self.pollPause) { $0.finish(result) }
+            }
             cluster.findings.outcome.joins += 1
             cluster.note("`patina init join` succeeded", at: host)
             replaceMachine(grant)

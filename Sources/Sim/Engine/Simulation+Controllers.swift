@@ -27,7 +27,8 @@ extension Simulation {
             case .migration(.send(let bytes, let address)): transport.sendMessage(bytes, from: host, to: address)
             case .migration(.decided(let decision)): process.agent?.migration.resume.take()?(decision)
             case .report: sendHealthReport(at: host)
-            case .log(_, let text, _): referee.recorder?.note(host.index, .sync, text, at: clock.now)
+            case .log(_, let text, let metadata):
+                referee.recorder?.note(host.index, .sync, metadata["reason"].map { "\(text): \($0)" } ?? text, at: clock.now)
             }
         }
     }

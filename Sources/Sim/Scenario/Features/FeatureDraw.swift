@@ -29,8 +29,10 @@ struct FeatureDraw {
         (self.enabled, self.random) = (enabled, random)
         nodes = 3 + self.random.below(3)
         let hasTombstones = enabled.contains("tombstones")
-        let end = enabled.contains("certificates") ? 44 : 27
-        windows = hasTombstones ? [Self.warmup ... .seconds(12), .seconds(45) ... .seconds(50)] : [Self.warmup ... .seconds(end)]
+        // Joins and rotations need most hosts, so with certificates the other faults often begin late.
+        let (start, end) =
+            enabled.contains("certificates") ? (self.random.below(3) == 0 ? Self.warmup : .seconds(28), 56) : (Self.warmup, 27)
+        windows = hasTombstones ? [Self.warmup ... .seconds(12), .seconds(45) ... .seconds(50)] : [start ... .seconds(end)]
         hasCalmPeriod = enabled.contains("services") && !["tombstones", "keys", "dropped-tables"].contains(where: enabled.contains)
         heal = .seconds(hasTombstones ? 56 : hasCalmPeriod ? 68 : end + 6)
         set("topology.nodes", "\(nodes)")

@@ -187,7 +187,9 @@ extension Simulation {
         if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
         if reservation == .old, let snapshot = copy?.credentials { trust?.rollBack(host, to: snapshot) }
         if reservation == .lost { host.identityFile.text = nil }
-        if agents != nil, reservation != .old { return restoreBackup(of: backup, to: disk, of: host, keepsFiles: reservation == .kept) }
+        if agents != nil, reservation != .old {
+            return host.restoreBackup(of: backup, to: disk, keepsFiles: reservation == .kept, in: self)
+        }
         var contents: NamedFiles<[UInt8]?> = [:]
         for file in [DiskFault.File.database, .log] { contents[file.path] = .some(backup[file.path]) }
         switch reservation {
@@ -196,29 +198,6 @@ extension Simulation {
         case .old: contents[DiskFault.File.reservation.path] = .some(backup[DiskFault.File.reservation.path])
         }
         disk.replace(contents)
-    }
-
-    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
-    private func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, of host: SimulatedHost, keepsFiles: Bool) {
-        let (earlier, faults) = (SimulatedDisk(random: host.nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
-        earlier.replace(files.mapValues(Optional.init))
-        // An operator repeats the command until it succeeds.
-        let writesUntilPowerLoss = disk.writesUntilPowerLoss.take()
-        disk.faults = SimulatedDisk.Faults()
-        defer { (disk.faults, disk.writesUntilPowerLoss) = (faults, writesUntilPowerLoss) }
-        do throws(BackupError) {
-            try Backup.copy(earlier.location(SimulatedHost.databasePath), to: earlier.location("backup.db"))
-            if !keepsFiles || disk.isDead {
-                // Where there is no database, a restore moves its copy of the backup into place.
-                disk.wipe()
-                disk.replace([SimulatedHost.databasePath: earlier.copy()["backup.db"]])
-            }
-            try Backup.restore(
-                consuming: earlier.location("backup.db"), to: disk.location(SimulatedHost.databasePath), as: .actor(host.identity))
-        } catch {
-            if !host.isDamaged { stores.failures.append("node:\(host.index) at \(clock.now): a backup cannot be restored: \(error)") }
-        }
-        withExtendedLifetime(earlier) { disk.endProcess() }
     }
 
     // MARK: Store errors
@@ -267,6 +246,31 @@ extension Simulation {
         guard count > 0, let time = host.syncTime else { return }
         for firing in host.diskFaults { faultEffects.mark(firing) }
         for _ in 0..<count { host.diskFree = max(clock.now, host.diskFree) + host.diskRandom.duration(in: time) }
+    }
+}
+
+extension SimulatedHost {
+    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
+    fileprivate func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, keepsFiles: Bool, in simulation: Simulation) {
+        let (earlier, faults) = (SimulatedDisk(random: nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
+        earlier.replace(files.mapValues(Optional.init))
+        // An operator repeats the command until it succeeds.
+        let writesUntilPowerLoss = disk.writesUntilPowerLoss.take()
+        disk.faults = SimulatedDisk.Faults()
+        defer { (disk.faults, disk.writesUntilPowerLoss) = (faults, writesUntilPowerLoss) }
+        do throws(BackupError) {
+            try Backup.copy(earlier.location(Self.databasePath), to: earlier.location("backup.db"))
+            if !keepsFiles || disk.isDead {
+                // Where there is no database, a restore moves its copy of the backup into place.
+                disk.wipe()
+                disk.replace([Self.databasePath: earlier.copy()["backup.db"]])
+            }
+            try Backup.restore(
+                consuming: earlier.location("backup.db"), to: disk.location(Self.databasePath), as: .actor(identity))
+        } catch {
+            if !isDamaged { simulation.stores.failures.append("node:\(index) at \(simulation.now): a backup cannot be restored: \(error)") }
+        }
+        withExtendedLifetime(earlier) { disk.endProcess() }
     }
 }
 

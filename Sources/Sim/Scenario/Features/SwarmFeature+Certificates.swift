@@ -22,9 +22,8 @@ extension SwarmFeature {
         draw.lift(.always(.noResurrection))
         draw.settle(within: Scenario.rejoinTime)
         draw.fault("add-signer", at: .seconds(3), [("select", draw.lastNode), FeatureDraw.onFirst])
-        draw.fault("create-join-token", at: .seconds(5), [("by", draw.lastNode), ("uses", draw.pick("many", "many", "one"))])
-        let rotator: Int? = draw.pick(0, 0, 0, draw.nodes - 1, nil)
-        draw.loseSigner(rotator: rotator)
+        draw.fault("create-join-token", at: .seconds(5), [("by", draw.lastNode)])
+        let rotator = draw.loseSigner()
         draw.useTokens(rotator: rotator)
         draw.outlastCertificates(rotator: rotator)
         draw.sometimes("clock-skew", ("by", draw.pick("3s", "20s")), ("for", "2s..15s"))
@@ -52,24 +51,31 @@ extension FeatureDraw {
         fault("join", at: time, [("select", node), ("name", name ?? pick("new", "reused")), ("for", "6s")])
     }
 
-    fileprivate mutating func loseSigner(rotator: Int?) {
+    /// Returns the node that rotates the CA, if any does.
+    fileprivate mutating func loseSigner() -> Int? {
         let (signer, start) = (("select", lastNode), time(7...12))
-        switch rotator == nodes - 1 ? nil : random.below(6) {
+        var (rotator, delay): (Int?, Duration) = (pick(0, 0, nil), time(2...10))
+        switch random.below(6) {
         case 0, 1:
             if pick(true, true, false) { fault("crash", at: start, [signer, ("for", "2s")]) }
             fault("remove", at: start + .seconds(1), [signer, Self.onFirst])
             join("node:1", at: start + time(2...4))
-        case 2, 3: join(lastNode, at: start, name: "reused")
+        case 2, 3:
+            join(lastNode, at: start, name: "reused")
+            (rotator, delay) = (0, time(8...12))
         case 4: fault("remove-signer", at: start, [signer, Self.onFirst])
-        default: break
+        default: rotator = nodes - 1
         }
         if pick(true, false) { loseFiles(at: start + time(2...5), rotator: rotator) }
-        if let rotator { fault("rotate-ca", at: start + time(2...10), [("by", "node:\(rotator)")]) }
+        if let rotator { fault("rotate-ca", at: start + delay, [("by", "node:\(rotator)")]) }
+        return rotator
     }
 
     fileprivate mutating func useTokens(rotator: Int?) {
         let start = time(18...28)
-        if pick(true, false) { fault("create-join-token", at: start - .seconds(2), [("by", "1 random")]) }
+        if pick(true, false) {
+            fault("create-join-token", at: start - .seconds(2), pick([("by", "1 random")], [Self.onFirst, ("uses", "one")]))
+        }
         if pick(true, false) {
             fault("revoke-join-token", at: start, [("by", "1 random")])
             loseFiles(at: start + .seconds(1), rotator: rotator)

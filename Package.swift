@@ -55,7 +55,7 @@ let package = Package(
             path: "Sources/Trust", swiftSettings: strict),
         .target(
             name: "PatinaDiscovery",
-            dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost"],
+            dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaTasks"],
             path: "Sources/Discovery", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
@@ -95,7 +95,8 @@ let package = Package(
         .target(
             name: "PatinaRuntime",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2",
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaTrust",
+                "CNgtcp2",
                 "CGnuTLS", "CZstd",
             ],
             path: "Sources/Runtime", swiftSettings: strict),
@@ -159,7 +160,7 @@ let package = Package(
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaRuntime",
                 "PatinaHost", "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
-                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "CGnuTLS", "CLinux",
+                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "PatinaTrust", "CGnuTLS", "CLinux",
             ],
             path: "Sources/Agent", swiftSettings: strict),
         .target(
@@ -174,6 +175,7 @@ let package = Package(
                 "PatinaProtocol", "PatinaHost", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient",
                 "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
+                "PatinaTrust",
                 "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),
@@ -263,7 +265,8 @@ let package = Package(
         .testTarget(name: "IOTests", dependencies: ["PatinaIO", "PatinaProtocol"], path: "Tests/IO", swiftSettings: strict),
         .testTarget(name: "LoggingTests", dependencies: ["PatinaLogging", "PatinaJSON"], path: "Tests/Logging", swiftSettings: strict),
         .testTarget(
-            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaHost", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging"],
+            name: "RuntimeTests",
+            dependencies: ["PatinaRuntime", "PatinaHost", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging", "PatinaTrust"],
             path: "Tests/Runtime",
             exclude: ["QUIC/aioquic_peer.py"], swiftSettings: strict),
         .testTarget(
@@ -287,6 +290,7 @@ let package = Package(
             name: "AgentTests",
             dependencies: [
                 "PatinaAgent", "PatinaClient", "PatinaHTTP", "PatinaWeb", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaJSON",
+                "PatinaTrust",
                 "TestSupport",
             ],
             path: "Tests/Agent",
@@ -336,7 +340,7 @@ if Context.environment["PATINA_FUZZ"] != nil {
             name: "fuzz",
             dependencies: [
                 "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaSim", "PatinaWeb", "PatinaServices", "PatinaDNS",
-                "PatinaDiscovery", "PatinaConsul", "PatinaRuntime", "PatinaAgent",
+                "PatinaDiscovery", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaTrust",
             ],
             path: "Tests", exclude: ["Fuzz/Corpus", "Fuzz/Dictionaries"],
             sources: [

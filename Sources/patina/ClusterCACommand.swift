@@ -3,6 +3,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
+import PatinaTrust
 
 /// The command group `patina ca`.
 struct ClusterCACommand: ParsableCommand {

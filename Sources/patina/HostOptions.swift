@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
+import PatinaTrust
 
 /// The options that `init cluster` and `init join` share.
 struct HostOptions: ParsableArguments {

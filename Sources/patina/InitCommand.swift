@@ -3,6 +3,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaProtocol
+import PatinaTrust
 
 /// The command group `patina init`.
 struct InitCommand: ParsableCommand {

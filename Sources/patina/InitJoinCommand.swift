@@ -4,6 +4,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
+import PatinaTrust
 
 /// The command `patina init join`.
 struct InitJoin: ParsableCommand {

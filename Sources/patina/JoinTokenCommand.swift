@@ -2,6 +2,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
+import PatinaTrust
 
 /// The command group `patina join-token`.
 struct JoinTokenCommand: ParsableCommand {

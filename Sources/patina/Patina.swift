@@ -2,6 +2,7 @@ import Glibc
 import PatinaAgent
 import PatinaCommandLine
 import PatinaProtocol
+import PatinaTrust
 
 /// The root of the command tree. Each command only parses its arguments, calls a library module and prints the result.
 struct Patina: ParsableCommand {

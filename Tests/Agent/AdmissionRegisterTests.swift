@@ -5,6 +5,7 @@ import PatinaProtocol
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 private func key(_ number: Int) throws -> PublicKeyID { try #require(PublicKeyID(bytes: ActorID(high: 0, low: UInt64(number)).bytes)) }
 

@@ -3,6 +3,7 @@ import Glibc
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 @Suite("The dates of a certificate chain")
 struct ChainValidityTests {

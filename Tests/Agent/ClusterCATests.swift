@@ -3,11 +3,13 @@
 
 import Glibc
 import PatinaIO
+import PatinaJSON
 import PatinaProtocol
 import PatinaRuntime
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 /// A root with one signer and one member.
 private struct TestCA {
@@ -20,7 +22,7 @@ private struct TestCA {
     let grant: CAStatement
 
     init(generation: Int = 0, lifetime: String = "100s", now: Int = Self.now) throws {
-        root = try CAKey.makeRoot(generation: generation, now: now)
+        root = try GnuTLSCryptography().makeRoot(generation: generation, now: now)
         let (key, own) = (try Certificates.makeKey(), try Certificates.makeKey())
         signer = CAKey(certificate: try root.issueIntermediate(for: key.publicKey, now: now), key: key.pem)
         member = CAKey(
@@ -46,12 +48,21 @@ private struct TestCA {
 }
 
 private func revoking(_ key: CAKey, exempt: Set<PublicKeyID> = []) -> RevocationList {
-    RevocationList(Revocation(key: key.certificate.key, exempt: exempt).records)
+    RevocationList(Revocation(key: key.certificate.key, exempt: exempt).records(using: .gnuTLS))
 }
 
 @Suite("Cluster CA")
 struct ClusterCATests {
     private let now = TestCA.now
+
+    @Test("binary data in requests is PEM exactly as GnuTLS writes it", arguments: [1, 2, 47, 48, 49, 96, 1_000])
+    func binaryData(count: Int) throws {
+        let bytes = (0..<count).map { UInt8(truncatingIfNeeded: $0 * 37) }
+        let text = String(decoding: try pemText("DATA", bytes), as: UTF8.self)
+        #expect(JSONValue(binary: bytes) == .string(text))
+        #expect(JSONValue.string(text).binary == bytes)
+        #expect(JSONValue.string(String(text.dropLast(2))).binary == nil)
+    }
 
     @Test("only a trusted root or an unrevoked signer can add a root")
     func newRoots() throws {
@@ -80,13 +91,13 @@ struct ClusterCATests {
             var ca = old.host(order)
             #expect(ca.roots == [new.root.certificate])
             #expect(ca.grants == [new.grant] && ca.rotation == nil)
-            #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured) == ca)
+            #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured, using: .gnuTLS) == ca)
             ca.learn(records + [old.grant, try rival.completion(of: new)], RevocationList(), now: now)
             #expect(ca.roots == [new.root.certificate])
             // The operator has replaced the CA file.
-            #expect(try ClusterCA(bytes: ca.bytes, configured: [old.signer.certificate]).roots == [old.signer.certificate])
+            #expect(try ClusterCA(bytes: ca.bytes, configured: [old.signer.certificate], using: .gnuTLS).roots == [old.signer.certificate])
         }
-        #expect(throws: MalformedInput.self) { try ClusterCA(bytes: Array(old.host().bytes.dropLast()), configured: []) }
+        #expect(throws: MalformedInput.self) { try ClusterCA(bytes: Array(old.host().bytes.dropLast()), configured: [], using: .gnuTLS) }
     }
 
     @Test("a signer changes the roots only when another member confirms that it is not revoked")
@@ -98,7 +109,7 @@ struct ClusterCATests {
             let waiting = ca.learn([completion, announcement], none, now: now, confirmed: confirmed)
             #expect(waiting == [statement] && ca.roots == roots.map(\.certificate))
             #expect(ca.vouchers(of: statement) == [old.signer.certificate.key])
-            #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured) == ca)
+            #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured, using: .gnuTLS) == ca)
             confirmed.insert(statement)
         }
         ca.learn([completion], none, now: now, confirmed: confirmed)
@@ -126,7 +137,7 @@ struct ClusterCATests {
         // The host that removes the signer revokes the root too, if it knows of it.
         for (revoked, roots) in [([signer, root], [old.root, stolen.root]), ([signer], [old.root])] {
             var ca = begun
-            let revocations = RevocationList(revoked.flatMap { Revocation(key: $0).records })
+            let revocations = RevocationList(revoked.flatMap { Revocation(key: $0).records(using: .gnuTLS) })
             ca.learn(attempts, revocations, now: now, confirmed: Set(attempts))
             #expect(ca.roots == roots.map(\.certificate) && ca.signers(revocations, now: now).isEmpty)
             ca.learn(real, revocations, now: now)
@@ -273,7 +284,7 @@ struct ClusterCATests {
         #expect(ca == first.host())
         ca.follow(history, RevocationList(), now: now)
         #expect(ca.roots == roots && ca.grants == [first.grant, last.grant])
-        #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured) == ca)
+        #expect(try ClusterCA(bytes: ca.bytes, configured: ca.configured, using: .gnuTLS) == ca)
         ca.learn([completion], RevocationList(), now: now, confirmed: [completion])
         #expect(ca.roots == [last.root.certificate])
     }

@@ -7,6 +7,7 @@ import TestSupport
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 @Suite("Joining with a token")
 struct JoinTests {
@@ -25,15 +26,14 @@ struct JoinTests {
     }
 
     private func service(_ node: ScriptedBackend, now: Int = 1_000, roots: [UInt8]? = nil) throws -> JoinService {
-        let configuration = AgentConfiguration(
-            database: .init(path: "state.db"), api: .init(bind: []), gossip: .init(bind: Self.signer, security: .plaintext))
         let issuer = Issuer(roots: try roots ?? Certificates.makeCA().certificate)
-        return JoinService(node, issuer: issuer, configuration, logger: Logger(label: "test") { _ in }) { now }
+        let host = NodeTrustHost(node: node, logger: Logger(label: "test") { _ in }) { Int64(now) * 1_000 }
+        return JoinService(host, issuer: issuer, .init(name: "ash", bootstrap: []), offer: { ([], []) })
     }
 
     private func token(_ options: JoinToken.Options, at service: JoinService) async throws -> JoinToken {
         let made = try await service.makeToken(options, seconds: 1 << 33, servers: [HostAndPort(Self.signer)])
-        _ = try await service.node.changeClusterRecords(made.changes)
+        try await service.node.changeClusterRecords(made.changes)
         return made.token
     }
 
@@ -42,10 +42,10 @@ struct JoinTests {
         var request = JoinRequest(
             tokenID: try token.id(), nonce: Array(repeating: 1, count: JoinRequest.nonceBytes),
             step: .join(key: try X509PublicKey(key).der(), names: ["10.0.0.2"]))
-        request.signature = try token.signingKey().signature(of: request.signedBytes)
+        request.signature = try X509Key(pem: token.signingKey(using: .gnuTLS)).signature(of: request.signedBytes)
         request.proof = try (proof ?? key).signature(of: request.signedBytes)
         let bytes = await service.answer(request.bytes, from: Self.signer)
-        switch try JoinResponse.read(bytes, answering: request.bytes, key: token.responseKey) {
+        switch try JoinResponse.read(bytes, answering: request.bytes, key: token.responseKey(using: .gnuTLS), using: .gnuTLS) {
         case (.granted, true): return "granted"
         case (.refused(let code, _), true): return code.rawValue
         default: return "not authentic"
@@ -89,13 +89,13 @@ struct JoinTests {
         node.doubtsClock = isDoubted
         let id = try await token([], at: service(node)).id()
         _ = try await token([], at: service(node, now: 1 << 34))
-        let ids = try await JoinTokenRecord.all(at: node).map(\.id)
+        let ids = try await service(node).tokens().map(\.id)
         #expect(ids.contains(id) == isDoubted)
     }
 
     /// The code of the error with which a host gives up. Its key must never be sent.
     private func failure(_ token: JoinToken, _ answer: @escaping @Sendable ([UInt8]) async -> [UInt8]) async throws -> ErrorCode? {
-        var client = JoinClient(token, servers: [], timeout: .zero) { request, _, _, _ in await answer(request) }
+        var client = JoinClient(token, servers: [], timeout: .zero, on: LocalMachine()) { request, _, _, _ in await answer(request) }
         do { _ = try await client.join(key: Certificates.makeKey().pem) { _ in throw CAError("a key was about to be sent") } } catch {
             return (error as? SetupError)?.code
         }
@@ -105,13 +105,13 @@ struct JoinTests {
     @Test("join tokens: a host trusts the pinned CA and its proven successors, and no other, even with a valid MAC")
     func trust() async throws {
         let (node, now) = (ScriptedBackend(), time(nil))
-        let roots = try (1...4).map { try CAKey.makeRoot(generation: $0, now: now) }
+        let roots = try (1...4).map { try GnuTLSCryptography().makeRoot(generation: $0, now: now) }
         let (pinned, second, third, stranger) = (roots[0], roots[1], roots[2], roots[3])
         let token = try await token([], at: service(node, roots: pinned.certificate.pem))
         func announce(_ root: CAKey, by author: CAKey, under sponsor: CAKey) async throws {
             let statement = try CAStatement(.newRoot(root.certificate, host: "a"), by: author)
             let proof = try #require(RotationProof(statement, roots: [sponsor.certificate]))
-            _ = try await node.changeClusterRecords(proof.changes(at: node))
+            _ = try await node.changeClusterRecords(proof.changes(besides: node.clusterRecords(of: .rotationProof)))
         }
         let key = try Certificates.makeKey()
         let signer = CAKey(certificate: try second.issueIntermediate(for: key.publicKey, now: now), key: key.pem)
@@ -121,7 +121,9 @@ struct JoinTests {
         try await announce(stranger, by: CAKey(certificate: pinned.certificate, key: stranger.key), under: pinned)
 
         let rotated = try service(node, roots: stranger.certificate.pem + third.certificate.pem)
-        var client = JoinClient(token, servers: [], timeout: .zero) { request, _, _, _ in await rotated.answer(request, from: Self.signer) }
+        var client = JoinClient(token, servers: [], timeout: .zero, on: LocalMachine()) { request, _, _, _ in
+            await rotated.answer(request, from: Self.signer)
+        }
         let welcome = try await client.hello(member: nil)
         #expect(welcome?.roots == third.certificate.pem)
 
@@ -131,7 +133,7 @@ struct JoinTests {
             #expect(code == .joinTokenForeign)
         }
         let forged = JoinResponse.welcome(roots: pinned.certificate.pem, rotations: [], signers: [HostAndPort(Self.signer)])
-        let code = try await failure(token) { forged.bytes(answering: $0, key: [1]) }
+        let code = try await failure(token) { forged.bytes(answering: $0, key: [1], using: .gnuTLS) }
         #expect(code == .joinTokenForeign)
     }
 
@@ -142,7 +144,7 @@ struct JoinTests {
         let (reused, unusable) = (Address(ipv4: 0x0A00_0008, port: 4_001), Address(ipv4: 0x0A00_0009, port: 4_001))
         let servers = [HostAndPort(reused), HostAndPort(unusable)]
         for signerIsUp in [true, false] {
-            var client = JoinClient(token, servers: servers, timeout: .zero) { request, server, roots, _ in
+            var client = JoinClient(token, servers: servers, timeout: .zero, on: LocalMachine()) { request, server, roots, _ in
                 guard roots == nil || signerIsUp else { throw CAError("no response") }
                 return await (server == reused ? stranger : member).answer(request, from: Self.signer)
             }
@@ -161,9 +163,12 @@ struct JoinTests {
 
     @Test("joining: the signer's own word counts only if no member that is still in the cluster answers")
     func confirmation() async throws {
-        let (removed, member) = (try CAKey.makeRoot(generation: 1, now: time(nil)), try CAKey.makeRoot(generation: 1, now: time(nil)))
+        let (removed, member) = (
+            try GnuTLSCryptography().makeRoot(generation: 1, now: time(nil)),
+            try GnuTLSCryptography().makeRoot(generation: 1, now: time(nil))
+        )
         func isConfirmed(_ answers: MembershipProbe.Answer..., signerIsUp: Bool = true) async -> Bool {
-            let probe = MembershipProbe { address, keys in
+            let probe = MembershipProbe(machine: LocalMachine()) { address, keys in
                 guard address == Self.signer else { return answers[Int(address.port)] }
                 return signerIsUp ? .accepted(isRevoked: keys == [removed.certificate.key]) : .unanswered("down")
             }
@@ -179,13 +184,16 @@ struct JoinTests {
     @Test("join responses: file names and settings pass only by allow list")
     func allowLists() throws {
         func read(_ grant: JoinGrant) throws -> JoinResponse {
-            try JoinResponse.read(JoinResponse.granted(grant).bytes(answering: [], key: [1]), answering: [], key: [1]).0
+            try JoinResponse.read(
+                JoinResponse.granted(grant).bytes(answering: [], key: [1], using: .gnuTLS), answering: [], key: [1], using: .gnuTLS
+            ).0
         }
         for name in ["../x.sql", "/x.sql", ".x.sql", "x.toml", "a\u{0}.sql"] {
-            let grant = JoinGrant(chain: [], roots: [], bootstrap: [], settings: [], schema: [.init(name: name, content: [])])
+            let grant = JoinGrant(chain: [], roots: [], bootstrap: [], schema: [.init(name: name, content: [])])
             #expect(throws: MalformedInput.self) { try read(grant) }
         }
-        #expect(ConfigurationEntry(received: "db.path", toml: "\"/etc/passwd\"") == nil)
+        let offered = [JoinGrant.Setting(key: "db.path", value: "\"/etc/passwd\""), .init(key: "gossip.cluster_id", value: "7")]
+        #expect(JoinGrant(chain: [], roots: [], bootstrap: [], offeredSettings: offered).settings.map(\.key) == ["gossip.cluster_id"])
         #expect(ConfigurationEntry(received: "gossip.cluster_id", toml: "7\n[[template]]\ncommand = \"x\"")?.value == "7")
         let files = JoinGrant.files([SchemaFile(path: "/b/z z.sql", text: ""), SchemaFile(path: "/a/tables", text: "")])
         #expect(files?.map(\.name) == ["0001-zz.sql", "0002-tables.sql"])

@@ -5,6 +5,7 @@ import PatinaProtocol
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 @Suite struct RemovalPlanTests {
     private static func actor(_ number: Int) -> ActorID { ActorID(high: UInt64(number) << 32, low: 1) }
@@ -35,9 +36,12 @@ import Testing
             status.hosts.append(report)
         }
         let removals = removed.map { HostRemoval(actor: Self.actor($0), name: "", scope: .permanent, author: Self.actor(1)) }
-        let request = HostRemovalRequest(name: name, isForced: force, keys: keys.map(Self.key))
+        let request = RemovalPlan.Request(name: name, actor: ActorID(name), isForced: force, keys: keys.map(Self.key))
+        let cluster = RemovalPlan.Cluster(
+            actor: status.actor, directory: HostDirectory(hosts: status.hosts, register: status.register), writers: [],
+            removals: removals.map(\.record), revocations: RevocationList(), wasRemoved: false)
         do throws(RemovalPlan.Refusal) {
-            let plan = try RemovalPlan(request, status: status, removals: removals)
+            let plan = try RemovalPlan(request, cluster: cluster)
             let spared = plan.spared.map { "\($0.key.bytes[0]) \($0.users.joined())" }
             return "\((plan.host?.actor.high ?? 0) >> 32) revokes \(plan.revoked.map { $0.bytes[0] }) spares (\(spared.joined()))"
         } catch {

@@ -3,6 +3,7 @@ import PatinaProtocol
 import Testing
 
 @testable import PatinaAgent
+@testable import PatinaTrust
 
 @Suite("Setting up a host")
 struct SetupTests {

@@ -7,6 +7,7 @@ import PatinaTOML
 @testable import PatinaDiscovery
 @testable import PatinaServices
 @testable import PatinaStore
+@testable import PatinaTrust
 
 /// Files that people write, in whatever way they were saved.
 let textTargets = [
@@ -34,8 +35,8 @@ let textTargets = [
         _ = (try? QueryTemplate(query))?.rendered(for: query.name + "db-primary")
     },
     Target(name: "ca") { bytes in
-        if let statement = try? CAStatement(bytes: bytes) { _ = (statement.isAuthentic, statement.record) }
-        _ = try? ClusterCA(bytes: bytes, configured: [])
+        if let statement = try? CAStatement(bytes: bytes, using: .gnuTLS) { _ = (statement.isAuthentic, statement.record) }
+        _ = try? ClusterCA(bytes: bytes, configured: [], using: .gnuTLS)
         _ = (try? JSONValue(json: bytes)).map { (RotationReport($0), $0["chain"]?.certificates.map(\.isMember)) }
     },
     Target(name: "sql") { bytes in

@@ -3,6 +3,7 @@ import PatinaStore
 @testable import PatinaCore
 @testable import PatinaProtocol
 @testable import PatinaRuntime
+@testable import PatinaTrust
 
 /// What peers send, and the logs that nodes write of it.
 let wireTargets = [

@@ -11,6 +11,7 @@ enum DependencyLaw {
     /// Modules that do not use the C library, by folder below `Sources`: they are platform-independent, or rely on other modules.
     static let withoutSystem: Set = [
         "Core", "Protocol", "TOML", "JSON", "HCL", "Sim/Measures", "Sim/Disk", "Sim/Engine", "Sim/Report", "Access", "Client", "Host",
+        "Tasks", "Trust",
     ]
 
     /// By folder below `Sources`: what `Package.swift` declares.
@@ -20,8 +21,8 @@ enum DependencyLaw {
             let libraries: Set<String> = withoutSystem.contains(module.folder) ? [] : system
             imports[module.folder] = libraries.union(module.dependencies)
         }
-        // Front ends use a host's availability and identity values from their own threads, which takes a lock but not the C library.
-        for folder in ["Access", "Host"] { imports[folder]?.insert("Synchronization") }
+        // An agent uses the values of these modules from several threads, which takes a lock but not the C library.
+        for folder in ["Access", "Host", "Trust"] { imports[folder]?.insert("Synchronization") }
         return imports
     }()
 

@@ -10,10 +10,10 @@ enum PureModules {
     struct Ban: Sendable {
         let identifier: String
         let instead: String
-        var modules = synchronous.union(["Discovery"])
+        var modules = synchronous.union(["Tasks", "Trust", "Discovery"])
     }
 
-    /// Discovery has tasks, but starts them only through its host, which runs them in a fixed order in the simulator.
+    /// Discovery and Trust have tasks, but start them only through their host, which runs them in a fixed order in the simulator.
     private static let synchronous: Set = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Sim"]
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.
@@ -27,6 +27,9 @@ enum PureModules {
         Ban(identifier: "Task", instead: "events and effects", modules: synchronous),
         Ban(identifier: "Task {", instead: "DiscoveryHost.start", modules: ["Discovery"]),
         Ban(identifier: "Task.sleep(", instead: "DiscoveryHost.sleep", modules: ["Discovery"]),
+        Ban(identifier: "Task {", instead: "TrustHost.start", modules: ["Trust"]),
+        Ban(identifier: "Task.sleep(", instead: "TrustEnvironment.sleep", modules: ["Trust"]),
+        Ban(identifier: "time(", instead: "TrustEnvironment.unixTime", modules: ["Trust"]),
         Ban(identifier: "actor", instead: "a value type that one owner mutates", modules: synchronous),
         Ban(identifier: "Mutex", instead: "a value type that one owner mutates", modules: ["Core", "Protocol"]),
         Ban(identifier: "Date(", instead: "the `now` argument"),

@@ -6,7 +6,7 @@ import Testing
 @Suite struct PureModulesTests {
     @Test("repository: the pure modules mention nothing banned")
     func pureModulesArePure() {
-        let files = ["Core", "Protocol", "Store", "Host", "Discovery", "Sim"].flatMap {
+        let files = ["Core", "Protocol", "Store", "Host", "Tasks", "Trust", "Discovery", "Sim"].flatMap {
             Tree.files(below: "Sources/\($0)", suffix: ".swift")
         }
         #expect(files.count > 10, "the tree was not found")

@@ -268,6 +268,4 @@ public enum AdminResponse: Hashable, Sendable {
 extension ErrorCode {
     /// A file or setting that the command reads is missing or invalid.
     static let invalidConfiguration = ErrorCode(rawValue: "invalid_configuration")
-    /// The command ran and failed for a reason that has no more specific code.
-    static let commandFailed = ErrorCode(rawValue: "command_failed")
 }

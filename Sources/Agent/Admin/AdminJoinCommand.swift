@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore
+import PatinaTrust
 
 /// An admin command for `patina join-token` and `patina init join`.
 public enum AdminJoinCommand: Hashable, Sendable {
@@ -75,7 +76,7 @@ public enum AdminJoinCommand: Hashable, Sendable {
                 ("removed", .boolean(node.wasRemoved)))
         case .listTokens:
             let now = try joining().now
-            let tokens = try await JoinTokenRecord.all(at: node).map { token in
+            let tokens = try await joining().tokens().map { token in
                 JSONValue.object(Self.fields(of: token, now: now).map { JSONValue.Member($0.0, $0.1) })
             }
             return .members(("tokens", .array(tokens)))
@@ -88,21 +89,15 @@ public enum AdminJoinCommand: Hashable, Sendable {
             return change.document([("token", .string(token.text)), ("servers", named)] + Self.fields(of: record, now: record.created))
         case .revokeToken(let id):
             let now = try joining().now
-            // The argument is not quoted, because it may be a damaged token.
-            guard var token = try await JoinTokenRecord.all(at: node).first(where: { $0.id == id.lowercased() }) else {
-                throw SetupError("there is no such join token: `patina join-token list` shows their IDs", code: .notFound)
-            }
-            token.isRevoked = true
-            let revocation = ClusterRecord(kind: .joinTokenRevocation, key: token.id, value: [])
-            return try await ClusterChange.write([.put(revocation)], at: node, wait: Self.confirmation).document(
-                Self.fields(of: token, now: now))
+            let (token, changes) = try await joining().revocation(ofToken: id)
+            return try await ClusterChange.write(changes, at: node, wait: Self.confirmation).document(Self.fields(of: token, now: now))
         }
     }
 
     private static func fields(of token: JoinTokenRecord, now: Int) -> [(String, JSONValue)] {
         [
             ("id", .string(token.id)), ("state", .string(token.state(at: now))),
-            ("expires", .string(ChainValidity.text(of: token.expires))),
+            ("expires", .string(minuteText(unixTime: token.expires))),
             ("expires_at", .integer(Int64(token.expires))), ("single_use", .boolean(token.options.contains(.singleUse))),
             ("ephemeral", .boolean(token.options.contains(.ephemeral))), ("created_by", .string(token.issuerName)),
         ]

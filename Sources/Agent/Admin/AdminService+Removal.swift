@@ -2,49 +2,40 @@ import PatinaAccess
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
-import PatinaRuntime
 import PatinaStore
+import PatinaTrust
 
 /// The admin commands that remove hosts.
 extension AdminService {
     func perform(_ order: AdminHostCommand) async -> [AdminResponse] {
         if case .forget(let name, let prunes) = order { return await forget(name, prunes: prunes) }
         return await administering { node throws(StoreError) in
-            let removals = try await node.clusterRecords(of: .removal).compactMap { HostRemoval($0) }
-            guard var status = await node.snapshot(including: [.hosts, .register]) else { throw .closed }
-            // Connections show only the intermediate CAs that are in use. A removed host may have advertised the key of any other.
-            status.register.caKeys.formUnion(ca?.view.ca.grants.compactMap { $0.grant?.certificate.key } ?? [])
-            guard case .remove(let request) = order else { return [.json(Self.list(removals, status.register)), .success] }
+            let removals = try await node.clusterRecords(of: .removal)
+            guard let status = await node.snapshot(including: [.hosts, .register]) else { throw .closed }
+            guard case .remove(let request) = order else {
+                return [.json(Self.list(removals.compactMap { HostRemoval($0) }, status.register)), .success]
+            }
             let admissions = try await ca?.admissions()
-            let admitted = admissions?.register.entries ?? []
-            let plan: RemovalPlan
-            do throws(RemovalPlan.Refusal) { plan = try RemovalPlan(request, status: status, removals: removals, admitted: admitted) } catch
-            {
+            let revocations = RevocationList(try await node.clusterRecords(of: .revocation))
+            let cluster = RemovalPlan.Cluster(
+                actor: status.actor, directory: HostDirectory(hosts: status.hosts, register: status.register),
+                writers: status.progress.map(\.actor), removals: removals, revocations: revocations, wasRemoved: node.wasRemoved)
+            let target = RemovalPlan.Request(
+                name: request.name, actor: AdminArguments.uuid(request.name), isForced: request.isForced, keys: request.keys)
+            let decision: RemovalDecision
+            do throws(RemovalPlan.Refusal) {
+                decision = try RemovalDecision(target, cluster: cluster, ca: ca, admissions: admissions, on: LocalMachine())
+            } catch {
                 return [.failure(error.text, code: error.code)]
             }
-            // A member that was cut off may have removed all others. Those still list each other, and removing it ends its refusals.
-            let overrules = request.isForced && status.hosts.count > 1 && plan.host?.isPresent == false
-            if node.wasRemoved, !overrules, plan.host?.removal == nil { return [.hostWasRemoved] }
-            let signer = signerRevocations(of: plan.host, admissions)
-            if let objection = signer.objection, !request.isForced { return [.failure(objection, code: .badRequest)] }
-            return [.json(try await remove(plan, request, status, signer: signer.changes)), .success]
+            return [.json(try await remove(decision, request, status)), .success]
         }
     }
 
     private func remove(
-        _ plan: RemovalPlan, _ request: HostRemovalRequest, _ status: TelemetrySnapshot, signer: [ClusterRecordChange]
+        _ decision: RemovalDecision, _ request: HostRemovalRequest, _ status: TelemetrySnapshot
     ) async throws(StoreError) -> JSONValue {
-        let known = RevocationList(try await backend.clusterRecords(of: .revocation))
-        var changes = plan.revoked.filter { !known.contains($0) }.flatMap { Revocation(key: $0).records }.map(ClusterRecordChange.put)
-        var wasSigner = false
-        if let host = plan.host, host.removal == nil || !changes.isEmpty {
-            wasSigner = !signer.isEmpty
-            let removal = HostRemoval(
-                actor: host.actor, name: host.name ?? "", scope: .permanent, keys: plan.revoked, author: backend.actor,
-                authorName: status.hosts.first(where: \.isSelf)?.member.member.attributes.host ?? "",
-                time: UInt64(clamping: unixMilliseconds()))
-            changes += signer + HostRemoval.changes(recording: [removal], besides: try await backend.clusterRecords(of: .removal))
-        }
+        let (plan, changes) = (decision.plan, decision.changes)
         var change = await ClusterChange(confirming: nil, needing: .clusterRecords, at: backend, wait: .zero)
         if !changes.isEmpty {
             let (wait, locksOutSelf) = (Duration.seconds(request.wait), plan.revoked.contains(where: status.register.ownKeys.contains))
@@ -66,21 +57,11 @@ extension AdminService {
             ("actor", .maybe(plan.host?.actor.description)), ("host", .maybe(plan.host?.name)),
             ("address", .maybe(plan.host?.address?.description)), ("already_removed", .boolean(plan.host?.removal != nil)),
             ("mutual_tls", .boolean(status.register.usesMutualTLS)), ("revoked", .keys(plan.revoked)), ("not_revoked", .array(spared)),
-            ("keys_advertised", .boolean(!advertisedNone)), ("revoked_signer", .boolean(wasSigner)),
+            ("keys_advertised", .boolean(!advertisedNone)), ("revoked_signer", .boolean(decision.revokesSigner)),
             ("lost_versions", .unsigned(lost.count)),
             ("missing_versions", .unsigned(missing.subtracting(lost).count)),
         ]
         return change.document(fields)
-    }
-
-    /// The changes that revoke the host's intermediate CA, if it is a signer, and why they need `--force`.
-    private func signerRevocations(
-        of host: RemovalPlan.Candidate?, _ admissions: CertificateService.Admissions?
-    ) -> (changes: [ClusterRecordChange], objection: String?) {
-        guard let ca, let admissions, let host, let address = host.address else { return ([], nil) }
-        let removed = KnownHost(actor: host.actor, address: address, name: host.name, keys: host.keys, isPresent: host.isPresent)
-        let grants = admissions.members.grants(of: removed, among: ca.view.ca.signers(ca.revocations, now: admissions.now).map(\.grant))
-        return ca.revocations(of: grants, name: host.label, removing: host.actor, admissions)
     }
 
     /// The permanent removals, oldest first. Of several removals of one host, the earliest is listed, with the keys of all.

@@ -4,6 +4,7 @@ import PatinaLogging
 import PatinaProtocol
 import PatinaServices
 import PatinaStore
+import PatinaTrust
 import PatinaWeb
 
 /// What the admin socket needs of a node.
@@ -235,8 +236,7 @@ extension AdminResponse {
     static let shuttingDown = AdminResponse.failure("the node is shutting down", code: .unavailable)
 
     /// Refuses a change for the whole cluster, which would seem to succeed but reach no member.
-    static let hostWasRemoved = AdminResponse.failure(
-        "this host was removed from the cluster: run the command on a member", code: .badRequest)
+    static let hostWasRemoved = AdminResponse.failure(CAError.hostWasRemoved.description, code: .badRequest)
 
     static func info(_ message: String) -> AdminResponse { .log(level: "info", message: message) }
 

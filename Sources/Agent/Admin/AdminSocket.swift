@@ -5,6 +5,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaServices
+import PatinaTrust
 import Synchronization
 
 /// The Unix socket on which the agent accepts admin commands. Access is controlled only by its file mode, 0600.

@@ -1,4 +1,5 @@
 import PatinaIO
+import PatinaTrust
 
 /// Implements `patina ca install`, which copies the roots and certificates in effect to the configured files.
 ///

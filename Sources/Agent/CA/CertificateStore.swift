@@ -3,32 +3,14 @@ import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 import PatinaWeb
 
 /// The directory next to the database in which the agent keeps renewed certificates, learned roots and a signer's keys.
 ///
 /// Each file is replaced atomically and is valid by itself, so a crash at any point leaves a working state. All methods block.
 struct CertificateStore: Sendable {
-    enum Role: String, Sendable {
-        case server
-        case client
-
-        var setting: String { self == .server ? "gossip.tls.cert_file" : "gossip.tls.client.cert_file" }
-    }
-
-    /// One of this host's gossip certificates.
-    struct HostCertificate: Hashable, Sendable {
-        let role: Role
-        let configuredFile: String
-        let configured: DERCertificate
-        /// The file and the certificate in effect.
-        let file: String
-        let leaf: DERCertificate
-        /// Nil if it does not lead to a trusted root.
-        let path: CertificatePath?
-
-        var isRenewed: Bool { file != configuredFile }
-    }
+    typealias Role = HostCertificate.Role
 
     let folder: String
     let caFile: String
@@ -74,14 +56,15 @@ struct CertificateStore: Sendable {
         let (configured, path) = (try DERCertificate.list(in: file), Self.stateFile(in: folder))
         guard Files.exists(path) else { return ClusterCA(configured: configured) }
         let bytes = try CertificateFiles.read(path)
-        do throws(MalformedInput) { return try ClusterCA(bytes: bytes, configured: configured) } catch {
+        do throws(MalformedInput) { return try ClusterCA(bytes: bytes, configured: configured, using: .gnuTLS) } catch {
             throw CAError("\(path) is damaged (\(error)): copy it from another host, or delete it and put the current root into \(file)")
         }
     }
 
     /// Whether a state is stored that has to do with none of these roots.
     func hasState(unrelatedTo roots: [DERCertificate]) -> Bool {
-        guard let bytes = try? CertificateFiles.read(Self.stateFile(in: folder)), let ca = try? ClusterCA(bytes: bytes, configured: roots)
+        guard let bytes = try? CertificateFiles.read(Self.stateFile(in: folder)),
+            let ca = try? ClusterCA(bytes: bytes, configured: roots, using: .gnuTLS)
         else { return false }
         return ca.grants.isEmpty && ca.learned.isEmpty
     }
@@ -222,14 +205,11 @@ struct CertificateStore: Sendable {
             throw CAError("the new certificates cannot be read")
         }
         let root = CAKey(certificate: certificate, key: try pemText("PRIVATE KEY", root.key.numbers().pkcs8))
-        let (key, now, folder) = (try Certificates.makeKey(), time(nil), folder(database: database))
+        let folder = folder(database: database)
         guard !Files.exists(stateFile(in: folder)) else { throw CAError("\(folder) has the state of another cluster's CA: move it away") }
-        let grant = SignerGrant(
-            certificate: try root.issueIntermediate(for: key.publicKey, now: now), host: host, address: address, hostKey: member.key,
-            lifetime: lifetime, sequence: 0)
-        var ca = ClusterCA(configured: [certificate])
-        ca.learn([try CAStatement(.signer(grant), by: root)], RevocationList([]), now: now)
-        return (folder, [(keyFile(root: certificate.key, in: folder), key.pem, 0o600), (stateFile(in: folder), ca.bytes, 0o644)])
+        let (ca, key) = try ClusterCA.founding(
+            root: root, hostKey: member.key, host: host, address: address, lifetime: lifetime, now: time(nil))
+        return (folder, [(keyFile(root: certificate.key, in: folder), key, 0o600), (stateFile(in: folder), ca.bytes, 0o644)])
     }
 }
 

@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 import PatinaWeb
 import Synchronization
 
@@ -241,7 +242,7 @@ final class CertificateMonitor: Sendable {
         }
         for text in advice where due.contains(text) { logger.warning("\(text)") }
         for finding in findings where due.contains(finding.text) {
-            let date = ChainValidity.text(of: finding.date)
+            let date = minuteText(unixTime: finding.date)
             logger.warning(
                 "\(finding.summary)",
                 metadata: ["file": finding.file.path, "key": finding.file.key, finding.isEarly ? "start" : "end": date])

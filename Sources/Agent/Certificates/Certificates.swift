@@ -3,6 +3,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 
 /// Creates a cluster's certificates: a CA, server and client certificates that identify nodes as members, and client certificates for
 /// applications that use the HTTP API.
@@ -110,13 +111,13 @@ public enum Certificates {
         let signer = try Signer(ca, dialect: dialect)
         let end = signer.certificate.expiration
         guard dialect == .corrosion || end > time(nil) else {
-            throw .malformed(path: ca.certificate, reason: "the CA expired at \(ChainValidity.text(of: end)); create a new one")
+            throw .malformed(path: ca.certificate, reason: "the CA expired at \(minuteText(unixTime: end)); create a new one")
         }
         let issued = try makeLeaf(leaf, by: signer, validity: validity, dialect: dialect)
         let now = time(nil)
         let chain = ChainValidity(presented: [issued.certificate], trusted: signer.trusted, now: now)
         if dialect == .patina, let start = chain?.links.dropFirst().first?.start, start > now {
-            throw .malformed(path: ca.certificate, reason: "the CA is not valid before \(ChainValidity.text(of: start)); check the clock")
+            throw .malformed(path: ca.certificate, reason: "the CA is not valid before \(minuteText(unixTime: start)); check the clock")
         }
         return (issued, ca.certificate)
     }
@@ -255,26 +256,13 @@ public enum Certificates {
     }
 
     private static func name(of host: String) throws(CertificateError) -> Name {
-        let literal = host.contains(":") && !host.hasPrefix("[") ? "[\(host)]" : host
-        if let address = Address("\(literal):0") {
+        if let address = HostAndPort.address(ofHost: host) {
             if let ipv4 = address.ipv4 { return .address(withUnsafeBytes(of: ipv4.bigEndian) { Array($0) }) }
             return .address([address.high, address.low].flatMap { half in withUnsafeBytes(of: half.bigEndian) { Array($0) } })
         }
-        let labels = host.split(separator: ".", omittingEmptySubsequences: false)
-        let isName =
-            host.utf8.count <= 253
-            && labels.allSatisfy { label in
-                (1...63).contains(label.utf8.count) && !label.hasPrefix("-") && !label.hasSuffix("-")
-                    && label.utf8.allSatisfy { $0 == UInt8(ascii: "-") || ($0 < 0x80 && Character(Unicode.Scalar($0)).isLetterOrDigit) }
-            }
-        // A name of nothing but digits and dots is a mistyped address.
-        guard isName, host.contains(where: \.isLetter) else { throw .host(host) }
+        guard HostAndPort.isDNSName(host) else { throw .host(host) }
         return .host(host)
     }
-}
-
-extension Character {
-    fileprivate var isLetterOrDigit: Bool { isASCII && (isLetter || isNumber) }
 }
 
 extension X509Certificate {

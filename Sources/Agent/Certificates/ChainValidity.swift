@@ -1,6 +1,7 @@
 import CGnuTLS
 import Glibc
 import PatinaIO
+import PatinaTrust
 
 /// The validity periods of a certificate and of the CAs that verify it. A verifier needs all of them to be valid (RFC 5280, 6.1.3).
 struct ChainValidity: Hashable, Sendable {
@@ -76,25 +77,16 @@ struct ChainValidity: Hashable, Sendable {
         // An expired CA comes first, because a new certificate does not help.
         if let link = links.last(where: { $0.end <= now }) {
             let advice = link.role == .leaf ? "check the clocks, and get a new one" : "replace the CA (see `patina ca --help`)"
-            return "\(link.name) has expired (\(Self.text(of: link.end))): \(advice)"
+            return "\(link.name) has expired (\(minuteText(unixTime: link.end))): \(advice)"
         }
         guard let link = links.first(where: { $0.start > now }) else { return nil }
-        return "\(link.name) is not valid before \(Self.text(of: link.start)): check the clocks of this host and of the issuer"
+        return "\(link.name) is not valid before \(minuteText(unixTime: link.start)): check the clocks of this host and of the issuer"
     }
 
     /// A warning if a CA expires before the leaf does.
     var shortLivedCA: String? {
         guard let caEnd, caEnd < links[0].end else { return nil }
-        return "the CA expires at \(Self.text(of: caEnd)), and the new certificate stops working then: see `patina ca rotate --help`"
-    }
-
-    /// `2027-01-31 12:00 UTC`
-    static func text(of time: time_t) -> String {
-        var (time, parts) = (time, tm())
-        gmtime_r(&time, &parts)
-        var buffer = [CChar](repeating: 0, count: 32)
-        let count = strftime(&buffer, buffer.count, "%Y-%m-%d %H:%M UTC", &parts)
-        return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
+        return "the CA expires at \(minuteText(unixTime: caEnd)), and the new certificate stops working then: see `patina ca rotate --help`"
     }
 }
 

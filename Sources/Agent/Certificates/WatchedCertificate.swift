@@ -1,5 +1,6 @@
 import Glibc
 import PatinaIO
+import PatinaTrust
 
 /// A certificate that the agent presents, with the chain that verifies it. It finds the links that are invalid or expire soon.
 struct WatchedCertificate: Hashable, Sendable {
@@ -73,7 +74,7 @@ struct WatchedCertificate: Hashable, Sendable {
             return Finding(
                 file: file, subject: link.role == .intermediate ? "\(file.key) \(index)" : file.key, summary: summary,
                 isEarly: date != link.end, date: date,
-                text: "\(name) \(file.path) (\(file.key)) \(verb) \(ChainValidity.text(of: date)): \(advice)")
+                text: "\(name) \(file.path) (\(file.key)) \(verb) \(minuteText(unixTime: date)): \(advice)")
         }
     }
 }

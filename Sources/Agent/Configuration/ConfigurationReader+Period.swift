@@ -1,3 +1,5 @@
+import PatinaTrust
+
 /// Parses time periods such as `30d`, for the configuration and the command line.
 package enum PeriodText {
     private static let units: [Character: Int64] = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
@@ -20,5 +22,13 @@ extension ConfigurationReader {
             throw invalid(key, .string(text), "an integer followed by s, m, h or d, such as \"30d\", from 1s to 36500d")
         }
         return .seconds(seconds)
+    }
+}
+
+extension CertificateLifetime {
+    /// Parses a text such as `90d`.
+    package init?(_ text: String) {
+        guard let seconds = PeriodText.seconds(text) else { return nil }
+        self.init(seconds: Int(seconds))
     }
 }

@@ -5,6 +5,7 @@ import PatinaPostgres
 import PatinaProtocol
 import PatinaRuntime
 import PatinaServices
+import PatinaTrust
 import PatinaWeb
 
 /// All listeners of an agent and the services behind them. They are opened in order and closed together.
@@ -49,7 +50,7 @@ struct AgentListeners: Sendable {
     ) async throws -> AgentListeners {
         let tokens = try TokenRegistry.open(configuration)
         let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent"))
-        let joining = ca?.serveJoining(configuration)
+        let joining = ca?.serveJoining(at: node, configuration)
         let effective = configuration.withEffectiveCertificates
         let certificates = CertificateMonitor(
             effective.gossip.security, noticeDays: configuration.certificateDays, logger: log.logger(label: "patina.agent")

@@ -3,6 +3,7 @@ import PatinaLogging
 import PatinaPostgres
 import PatinaProtocol
 import PatinaServices
+import PatinaTrust
 import PatinaWeb
 import Synchronization
 

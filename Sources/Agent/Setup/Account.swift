@@ -1,5 +1,6 @@
 import Glibc
 import PatinaIO
+import PatinaTrust
 
 /// A Unix user account on this host, for file ownership and the service unit.
 struct Account: Hashable {

@@ -2,6 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 
 /// The gossip credentials of a host that is already set up, which may be outdated or damaged. All methods block.
 struct HostCredentials {
@@ -53,9 +54,9 @@ struct HostCredentials {
     /// The past and present roots of this host's cluster, and their proven successors. Another CA in the CA file is not among them.
     func lineage(_ rotations: [[UInt8]]) -> Set<PublicKeyID> {
         let own = ca.roots.filter { root in
-            ca.manages(root) || RotationProof.roots(following: [root.key], by: rotations).contains { $0 == path?.root.key }
+            ca.manages(root) || RotationProof.roots(following: [root.key], by: rotations, using: .gnuTLS).contains { $0 == path?.root.key }
         }
-        return RotationProof.roots(following: (own.isEmpty ? ca.roots : own).map(\.key) + ca.retired, by: rotations)
+        return RotationProof.roots(following: (own.isEmpty ? ca.roots : own).map(\.key) + ca.retired, by: rotations, using: .gnuTLS)
     }
 
     // MARK: Checking
@@ -72,7 +73,9 @@ struct HostCredentials {
         }
         // Hosts that have missed the same rotation still accept each other.
         guard let root = path?.root, let welcome else { return nil }
-        let (current, successors) = (JoinToken.rootIDs(welcome.roots), RotationProof.roots(following: [root.key], by: welcome.rotations))
+        let (current, successors) = (
+            JoinToken.rootIDs(welcome.roots), RotationProof.roots(following: [root.key], by: welcome.rotations, using: .gnuTLS)
+        )
         return !current.contains(root.key) && current.contains(where: successors.contains) ? "the cluster has rotated its CA" : nil
     }
 

@@ -2,6 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 import PatinaWeb
 
 /// Implements `patina init renew`, which replaces a member's certificates.

@@ -1,6 +1,7 @@
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 
 /// Implements `patina init join` with a token on a host that is already set up (`docs/internals/joining.md`).
 extension HostSetup {

@@ -2,6 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 
 /// Implements `patina init join` with a token.
 extension HostSetup {
@@ -99,7 +100,8 @@ extension HostSetup {
 
     /// A host that has lost its configuration still has the state of its cluster's CA next to the database.
     private static func demandNoForeignDatabase(_ configuration: AgentConfiguration, _ welcome: JoinClient.Welcome) throws(SetupError) {
-        let roots = DERCertificate.list(pem: welcome.roots) + welcome.rotations.compactMap { RotationProof(bytes: $0)?.sponsor }
+        let roots =
+            DERCertificate.list(pem: welcome.roots) + welcome.rotations.compactMap { RotationProof(bytes: $0, using: .gnuTLS)?.sponsor }
         let database = configuration.database.path
         guard Files.exists(database), let store = CertificateStore(configuration), store.hasState(unrelatedTo: roots) else { return }
         throw SetupError(

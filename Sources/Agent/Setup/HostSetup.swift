@@ -3,6 +3,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
 import PatinaTOML
+import PatinaTrust
 
 /// Implements `patina init`: it creates the configuration, certificates, directories, user and systemd unit of a cluster member.
 ///
@@ -10,7 +11,7 @@ import PatinaTOML
 package struct HostSetup {
     /// The package's configuration file, and the default location for a new one.
     package static let systemConfiguration = "/etc/patina/config.toml"
-    package static let defaultPort: UInt16 = 4_001
+    package static let defaultPort = HostAndPort.defaultPort
     private static let systemDatabase = "/var/lib/patina/state.db"
     private static let systemUser = "patina"
     static let defaultAPI = Address(ipv4: 0x7F00_0001, port: 8_080)

@@ -2,6 +2,7 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaTOML
+import PatinaTrust
 
 /// Everything that one host needs to join a cluster, as text that can be pasted between terminals. It contains that host's private key, but
 /// never the CA's.

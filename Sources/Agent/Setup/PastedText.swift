@@ -1,6 +1,7 @@
 import Glibc
 import PatinaIO
 import PatinaTOML
+import PatinaTrust
 
 /// Reads an invitation or a join token from a terminal, a pipe or a file.
 package enum PastedText {

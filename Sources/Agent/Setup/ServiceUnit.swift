@@ -1,5 +1,6 @@
 import Glibc
 import PatinaIO
+import PatinaTrust
 
 /// The systemd unit that `patina init` writes for the agent.
 enum ServiceUnit {

@@ -2,6 +2,7 @@ import PatinaFeeds
 import PatinaHost
 import PatinaProtocol
 import PatinaStore
+import PatinaTasks
 
 /// What a `DiscoveryController` needs of its driver besides timers and jobs. It is called on the driver's thread.
 package protocol DiscoveryDriver: AnyObject {
@@ -26,16 +27,11 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
     let actor: ActorID
     let availability: AvailabilityBoard
     let mutant: HostMutant?
-    let queue = TaskQueue()
     /// Nil before the controller has started, and after its process has ended.
-    private(set) var running: (controller: any Controller, context: any ControllerContext, driver: any DiscoveryDriver)?
-    private(set) var now = Instant.zero
+    private(set) var running: (context: any ControllerContext, driver: any DiscoveryDriver)?
+    private let tasks = TaskScheduler()
     private let wallClock: @Sendable () -> Int64
     private var random: Random
-    /// The waiting tasks, by number. Each learns whether what it waited for has happened.
-    private var waiters: [UInt64: CheckedContinuation<Bool, Never>] = [:]
-    private var lastWaiter: UInt64 = 0
-    private var alarms: [(at: Instant, waiter: UInt64)] = []
 
     init(actor: ActorID, settings: HostSettings, availability: AvailabilityBoard, random: Random) {
         (self.actor, self.availability, self.random) = (actor, availability, random)
@@ -45,98 +41,37 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
     // MARK: The controller's side
 
     func begin(_ controller: any Controller, in context: any ControllerContext, driver: any DiscoveryDriver) {
-        running = (controller, context, driver)
-        queue.needsDraining = { [unowned self] in if let running { running.context.wake(running.controller, at: running.driver.now) } }
+        running = (context, driver)
+        tasks.begin(now: { driver.now }, wake: { context.wake(controller, at: $0) })
     }
 
-    /// Resumes the tasks whose time has come.
-    func wake() {
-        run {
-            let due = alarms.filter { $0.at <= now }
-            alarms.removeAll { $0.at <= now }
-            for alarm in due { resume(alarm.waiter, true) }
-        }
-        if let running, let next = alarms.map(\.at).min() { running.context.wake(running.controller, at: next) }
-    }
+    func wake() { tasks.wake() }
 
     /// Ends all tasks, as the end of the process would. None of them reaches the host again.
-    func end(cancelling tasks: [Task<Void, Never>]) {
-        (running, alarms) = (nil, [])
-        queue.drain {
-            for task in tasks { task.cancel() }
-            for number in waiters.keys.sorted() { resume(number, false) }
-        }
+    func end(cancelling others: [Task<Void, Never>]) {
+        running = nil
+        tasks.end { for task in others { task.cancel() } }
     }
 
-    private func run(_ resume: () -> Void) {
-        guard let driver = running?.driver else { return }
-        now = driver.now
-        queue.drain(after: resume)
-    }
-
-    private func resume(_ waiter: UInt64, _ hasHappened: Bool) { waiters.removeValue(forKey: waiter)?.resume(returning: hasHappened) }
-
-    private func nextWaiter() -> UInt64 {
-        lastWaiter += 1
-        return lastWaiter
-    }
-
-    /// Returns false if the process has ended, or if the request is not made.
-    private func suspend(_ waiter: UInt64, _ request: (any ControllerContext) -> Bool) async -> Bool {
-        await withCheckedContinuation { continuation in
-            waiters[waiter] = continuation
-            if running.map({ request($0.context) }) != true { resume(waiter, false) }
-        }
-    }
-
-    private func perform(_ work: HostJob.Work) async -> Bool {
-        let waiter = nextWaiter()
-        return await suspend(waiter) { context in
-            context.perform(work) { [self] in run { resume(waiter, true) } }
-            return true
-        }
-    }
-
-    private final class Box<Value>: @unchecked Sendable { var value: Value? }
+    private func perform(_ work: HostJob.Work) async -> Bool { await tasks.perform(work, in: running?.context) }
 
     private func write<Value>(_ body: @escaping @Sendable (Store, inout HostJob.Versions) throws(StoreError) -> Value)
         async throws(StoreError) -> Value
     {
-        let result = Box<Result<Value, StoreError>>()
-        let work = HostJob.Work.write(.ordinary) { store in
-            var versions = HostJob.Versions()
-            result.value = Result { () throws(StoreError) in try body(try store.get(), &versions) }
-            return versions
-        }
-        guard await perform(work), let value = result.value else { throw .closed }
-        return try value.get()
+        try await tasks.write(.ordinary, in: running?.context, body)
     }
 
     // MARK: Time and tasks
 
-    var executor: (any SerialExecutor)? { queue }
+    var executor: (any SerialExecutor)? { tasks.executor }
+    var now: Instant { tasks.now }
     var wall: Int64 { wallClock() / 1_000_000 }
     func seed() -> UInt64 { random.next() }
 
     @discardableResult
-    func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> {
-        Task(executorPreference: queue, priority: .medium, operation: body)
-    }
+    func start(_ body: @escaping @Sendable () async -> Void) -> Task<Void, Never> { tasks.start(body) }
 
-    func sleep(for duration: Duration) async -> Bool {
-        let waiter = nextWaiter()
-        return await withTaskCancellationHandler {
-            await suspend(waiter) { context in
-                guard !Task.isCancelled, let controller = running?.controller else { return false }
-                alarms.append((now + duration, waiter))
-                context.wake(controller, at: now + duration)
-                return true
-            }
-        } onCancel: {
-            alarms.removeAll { $0.waiter == waiter }
-            resume(waiter, false)
-        }
-    }
+    func sleep(for duration: Duration) async -> Bool { await tasks.sleep(for: duration) }
 
     /// After the process has ended, its files refuse all writes.
     func runBlocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
@@ -163,7 +98,7 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
 
     func query(_ statement: Statement) async throws(StoreError) -> RowStream {
         guard await perform(.blocking {}), let driver = running?.driver else { throw .closed }
-        let (result, rest) = (try driver.read(statement), Box<[[Value]]>())
+        let (result, rest) = (try driver.read(statement), TaskScheduler.Box<[[Value]]>())
         rest.value = result.rows.isEmpty ? nil : result.rows
         return RowStream(columns: result.columns) { rest.value.take() }
     }
@@ -177,7 +112,7 @@ final class ControlledHost: DiscoveryHost, @unchecked Sendable {
     }
 
     func subscribe(toTable table: String, into sink: any RowTableSink) -> @Sendable () -> Void {
-        let unsubscribe = Box<() -> Void>()
+        let unsubscribe = TaskScheduler.Box<() -> Void>()
         unsubscribe.value = running?.driver.subscribe(toTable: table, into: sink)
         return { [self] in if running != nil { unsubscribe.value?() } }
     }

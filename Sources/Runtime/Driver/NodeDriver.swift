@@ -3,6 +3,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaStore
+import PatinaTrust
 import Synchronization
 
 /// Runs one `Host` in a real process. It feeds the host events from the transport, the store and timers, and performs its effects.

@@ -1,6 +1,7 @@
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
+import PatinaTrust
 
 /// The node's credentials, what it knows of its peers' certificates, and the enrollment channel.
 extension NodeRuntime {

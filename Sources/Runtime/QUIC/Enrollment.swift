@@ -1,9 +1,10 @@
 import PatinaProtocol
+import PatinaTrust
 
 /// The limits of the enrollment channel, which carries one request and one response on a connection of its own.
 package enum EnrollmentLimits {
     package static let requestBytes = 16 << 10
-    package static let responseBytes = 2 << 20
+    package static let responseBytes = JoinResponse.byteLimit
     /// A server closes the connection after this time.
     package static let lifetime = Duration.seconds(10)
     /// The requests in progress at a server, in total and from one IP address.
@@ -43,30 +44,6 @@ package struct EnrollmentResponse: Sendable {
     package var bytes: [UInt8]
     /// The chain that the server presented, and whose key it holds.
     package var server: CertificateChain
-}
-
-/// Why an enrollment request got no response. The request was not sent, except after `failed`.
-package enum EnrollmentError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The server runs a release without the enrollment channel.
-    case unsupported
-    /// The server has no handler.
-    case notServed
-    /// The server is at one of its limits. A later attempt may succeed.
-    case busy
-    case unreachable(String)
-    /// The client refused the server's certificate.
-    case untrusted(String)
-    case failed(String)
-
-    package var description: String {
-        switch self {
-        case .unsupported: "the host runs an older release without enrollment; upgrade it"
-        case .notServed: "the host does not accept enrollment requests"
-        case .busy: "the host has too many enrollment requests; try again later"
-        case .untrusted(let reason): "the host's certificate is not trusted: \(reason)"
-        case .unreachable(let reason), .failed(let reason): reason
-        }
-    }
 }
 
 /// The QUIC transport error codes with which a handshake is refused. Those from 0x100 are TLS alerts (RFC 9001, section 4.8).

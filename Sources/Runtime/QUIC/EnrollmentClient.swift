@@ -1,6 +1,7 @@
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaTrust
 
 /// The enrollment client of a process without a node. Its socket accepts no connections.
 package enum EnrollmentClient {

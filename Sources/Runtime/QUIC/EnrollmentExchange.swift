@@ -1,6 +1,7 @@
 import CNgtcp2
 import PatinaIO
 import PatinaProtocol
+import PatinaTrust
 
 /// The state of an enrollment connection. Such a connection has no `QUICPeer`, never counts as established, and produces no events.
 ///

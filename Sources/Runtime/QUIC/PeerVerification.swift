@@ -2,6 +2,7 @@ import CGnuTLS
 import CNgtcp2
 import Glibc
 import PatinaProtocol
+import PatinaTrust
 
 /// What a peer's certificate must satisfy, besides a valid chain to a trusted CA.
 struct PeerRequirement {

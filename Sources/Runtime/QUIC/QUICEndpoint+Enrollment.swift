@@ -3,6 +3,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaTrust
 
 /// The enrollment channel, in both roles. Its connections share only the sockets and the packet routes with those of members.
 extension QUICEndpoint {

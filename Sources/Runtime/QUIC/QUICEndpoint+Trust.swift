@@ -4,6 +4,7 @@ import Glibc
 import PatinaAccess
 import PatinaIO
 import PatinaProtocol
+import PatinaTrust
 
 /// Applies revocations, changed credentials and expiry to the open connections, in both roles and on both sockets.
 extension QUICEndpoint {

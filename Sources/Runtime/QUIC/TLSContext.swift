@@ -2,6 +2,7 @@ import CGnuTLS
 import CNgtcp2
 import Glibc
 import PatinaProtocol
+import PatinaTrust
 
 /// The immutable TLS credentials of an endpoint, loaded from its certificate files: what it presents and which CAs it trusts.
 ///

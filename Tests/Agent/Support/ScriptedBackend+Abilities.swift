@@ -5,6 +5,7 @@ import PatinaAgent
 import PatinaProtocol
 import PatinaRuntime
 import PatinaStore
+import PatinaTrust
 import TestSupport
 
 /// Sessions, the shared schema, surveys and enrollment need a real node, against which they are tested.

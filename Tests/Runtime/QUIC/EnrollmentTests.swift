@@ -6,6 +6,7 @@ import Testing
 
 @testable import PatinaAccess
 @testable import PatinaRuntime
+@testable import PatinaTrust
 
 /// Goal: the enrollment channel carries one bounded request, says who asked, and never affects the members' connections.
 /// Method: endpoints and the stand-alone client on loopback.

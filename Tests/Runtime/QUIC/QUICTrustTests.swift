@@ -1,10 +1,12 @@
 import CGnuTLS
+import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import Testing
 
 @testable import PatinaAccess
 @testable import PatinaRuntime
+@testable import PatinaTrust
 
 /// Goal: open connections follow revocations, changed CAs and expiry, and survive renewals without losing data.
 /// Method: endpoints with mutual TLS on loopback, whose credentials change while they are connected.
@@ -267,4 +269,8 @@ extension TestPeer {
     var key: PublicKeyID { get throws { try #require(endpoint.reloadable.identity.credentials).server.key } }
 
     func revoke(_ revocation: Revocation) async throws { try await on { $0.revoke(RevocationList(revocation.records)) } }
+}
+
+extension Revocation {
+    var records: [ClusterRecord] { records(sha256: Crypto.sha256) }
 }

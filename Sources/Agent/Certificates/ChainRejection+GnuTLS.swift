@@ -1,16 +1,9 @@
 import CGnuTLS
 import Glibc
 import PatinaRuntime
+import PatinaTrust
 
-/// Why peers would reject a certificate chain, whatever its dates. `ChainValidity` checks those.
-///
-/// Only the whole chain shows this, because the constraints of a CA apply to every certificate below it.
-struct ChainRejection: Error, Hashable, CustomStringConvertible {
-    /// One line with the cause. Where possible, it names the CA and its constraint.
-    let description: String
-    /// The chain names a trusted CA as its issuer, and that CA or an intermediate one has a constraint that the chain violates.
-    let violatesConstraint: Bool
-
+extension ChainRejection {
     /// Verifies a chain as a handshake does. Returns nil if peers accept it.
     ///
     /// - Parameters:
@@ -22,7 +15,7 @@ struct ChainRejection: Error, Hashable, CustomStringConvertible {
         guard let chain = CertificateChain(pem: presented.flatMap { $0 }), let first = presented.first,
             let leaf = try? X509Certificate(pem: first)
         else {
-            (description, violatesConstraint) = ("the certificate cannot be read", false)
+            self.init("the certificate cannot be read")
             return
         }
         let verdict = chain.rejectionIgnoringDates(roots: trusted.flatMap { $0 })
@@ -31,7 +24,7 @@ struct ChainRejection: Error, Hashable, CustomStringConvertible {
         let above = hasNewNames ? Self.ancestors(of: issuers.last, among: trusted) : []
         let constraint = Self.forbiddenName(of: leaf, issuers + above) ?? (verdict == nil ? nil : Self.unfitIssuer(of: leaf, issuers))
         guard let cause = constraint ?? verdict.map({ "the chain fails verification (\($0))" }) else { return nil }
-        (description, violatesConstraint) = (cause, constraint != nil)
+        self.init(cause, violatesConstraint: constraint != nil)
     }
 
     /// The CAs from the leaf's issuer to a trusted one; none if there is no such path. No signature is checked.

@@ -3,30 +3,15 @@ import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
+import PatinaTrust
 
-/// A parsed certificate as a value.
-struct DERCertificate: Hashable, Sendable {
+/// Parses certificates.
+extension DERCertificate {
     /// The common name of a signer's intermediate CA begins with this.
     static let signerName = "Patina Signer "
     /// The common name of a root that a rotation made begins with this, followed by its generation.
     static let rootName = "Patina Root CA "
     static let namesOID = "2.5.29.17"
-
-    let der: [UInt8]
-    let pem: [UInt8]
-    /// The SubjectPublicKeyInfo, as DER.
-    let publicKey: [UInt8]
-    let key: PublicKeyID
-    /// Seconds since 1970.
-    let start: time_t
-    let end: time_t
-    let isCA: Bool
-    /// Whether this is a signer's intermediate CA.
-    let isSigner: Bool
-    /// For a root, the number of rotations that led to it.
-    let generation: Int
-    /// The encoded subject alternative names.
-    let names: [UInt8]
 
     init?(der: [UInt8]) {
         guard let pem = try? pemText("CERTIFICATE", der) else { return nil }
@@ -38,13 +23,12 @@ struct DERCertificate: Hashable, Sendable {
         guard let certificate = try? X509Certificate(pem: pem), let pem = try? certificate.pem(), let der = try? derBytes(of: pem),
             let publicKey = try? X509PublicKey(certificate).der(), let key = PublicKeyID(publicKey: publicKey)
         else { return nil }
-        (self.der, self.pem, self.publicKey, self.key) = (der, pem, publicKey, key)
-        (start, end) = (gnutls_x509_crt_get_activation_time(certificate.handle), certificate.expiration)
-        (isCA, isSigner) = (certificate.isCA, certificate.isSigner)
         let name = certificate.commonName
         let digits = certificate.isCA && name.hasPrefix(Self.rootName) ? name.dropFirst(Self.rootName.count).prefix { $0 != " " } : ""
-        generation = UInt32(digits).map { Int($0) } ?? 0
-        names = certificate.extensionValue(Self.namesOID)?.bytes ?? []
+        self.init(
+            der: der, pem: pem, publicKey: publicKey, key: key, start: gnutls_x509_crt_get_activation_time(certificate.handle),
+            end: certificate.expiration, isCA: certificate.isCA, isSigner: certificate.isSigner,
+            generation: UInt32(digits).map { Int($0) } ?? 0, names: certificate.extensionValue(Self.namesOID)?.bytes ?? [], crypto: .gnuTLS)
     }
 
     /// The certificates of a PEM text. Invalid ones are left out.
@@ -55,64 +39,6 @@ struct DERCertificate: Hashable, Sendable {
     static func list(in path: String) throws(CertificateError) -> [DERCertificate] {
         try CertificateFiles.certificates(in: path).compactMap { DERCertificate(pem: $0) }
     }
-
-    var text: String { String(decoding: pem, as: UTF8.self) }
-
-    /// The seconds for which it was issued, without the backdated part.
-    var lifetime: Int { max(0, end - start - Certificates.clockTolerance) }
-
-    /// Whether peers accept it as a member's, if they trust its issuer.
-    var isMember: Bool { !isCA && (try? MemberCertificate(pem, of: "member.pem"))?.isMember == true }
-
-    /// Orders roots. Two rotations at once make roots of one generation, and the key decides between them.
-    var rank: RootRank { RootRank(generation: generation, key: generation == 0 ? [] : key.bytes) }
-
-    func isValid(at now: time_t) -> Bool { start <= now && now < end }
-
-    /// Ignores the dates.
-    func isSigned(by issuer: DERCertificate) -> Bool {
-        guard issuer.isCA, let own = try? X509Certificate(pem: pem), let other = try? X509Certificate(pem: issuer.pem) else { return false }
-        return own.isSigned(byOneOf: [other])
-    }
-}
-
-/// The position of a root in the order of rotations. All roots that no rotation made are equal, and come first.
-struct RootRank: Hashable, Sendable, Comparable {
-    let generation: Int
-    let key: [UInt8]
-
-    static func < (left: Self, right: Self) -> Bool {
-        left.generation == right.generation ? left.key.lexicographicallyPrecedes(right.key) : left.generation < right.generation
-    }
-}
-
-/// A certificate with the CAs that have signed it, whatever their dates. `ChainRejection` says whether peers accept the whole chain.
-struct CertificatePath: Hashable, Sendable {
-    /// The most certificates of a chain that are examined.
-    static let lengthLimit = 8
-
-    let leaf: DERCertificate
-    let intermediates: [DERCertificate]
-    let root: DERCertificate
-
-    /// Returns nil unless the chain, which starts with its leaf, leads to one of the roots.
-    init?(_ chain: [DERCertificate], roots: [DERCertificate]) {
-        guard let leaf = chain.first else { return nil }
-        var (last, unused, intermediates) = (leaf, Array(chain.prefix(Self.lengthLimit).dropFirst()), [DERCertificate]())
-        while true {
-            if let root = roots.filter(last.isSigned(by:)).max(by: { $0.end < $1.end }) {
-                (self.leaf, self.intermediates, self.root) = (leaf, intermediates, root)
-                return
-            }
-            guard let place = unused.firstIndex(where: last.isSigned(by:)) else { return nil }
-            last = unused.remove(at: place)
-            intermediates.append(last)
-        }
-    }
-
-    /// What a host presents.
-    var pem: [UInt8] { leaf.pem + intermediates.flatMap(\.pem) }
-    var issuers: [PublicKeyID] { intermediates.map(\.key) + [root.key] }
 }
 
 /// Owns a GnuTLS public key.
@@ -215,7 +141,4 @@ extension PublicKeyID {
         withExtendedLifetime(key) {}
         self.init(bytes: (digest ?? []).prefix(Self.size))
     }
-
-    /// The first digits, for messages.
-    var short: String { String(description.prefix(8)) }
 }

@@ -181,6 +181,23 @@ struct JoinTests {
         #expect(await !isConfirmed(.unanswered("down"), signerIsUp: false))
     }
 
+    @Test("join responses: a grant has all revocations, or none if they do not fit", arguments: [1, 40])
+    func revocations(count: Int) async throws {
+        let service = try service(ScriptedBackend())
+        let records = (0..<count).map { ClusterRecord(kind: .revocation, key: "\($0)", value: Array(repeating: 1, count: 60_000)) }
+        try await service.node.changeClusterRecords(records.map { .put($0) })
+        var client = JoinClient(try await token([], at: service), servers: [], timeout: .zero, on: LocalMachine()) { request, _, _, _ in
+            await service.answer(request, from: Self.signer)
+        }
+        let (grant, _) = try await client.join(key: Certificates.makeKey().pem) { _ in ["10.0.0.2"] }
+        #expect(grant.revocations == (count == 1 ? records : []) && grant.schema == [])
+    }
+
+    @Test("join responses: the grant of an older release ends after the schema")
+    func olderGrant() throws {
+        #expect(try JoinResponse(body: [1, 0, 0, 0, 0, 0, 0]) == .granted(JoinGrant(chain: [], roots: [], bootstrap: [])))
+    }
+
     @Test("join responses: file names and settings pass only by allow list")
     func allowLists() throws {
         func read(_ grant: JoinGrant) throws -> JoinResponse {

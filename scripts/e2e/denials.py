@@ -78,6 +78,22 @@ def test_removed_signer(workspace: Workspace) -> None:
         check("run the command on a member" in removed.cli("token", "create", "web", "--cluster", expect=1).stderr, "a new token")
 
 
+def test_newcomer_knows_revocations(workspace: Workspace) -> None:
+    """A new host refuses a removed one although it has never synced."""
+    (ash, birch), token = cluster(workspace, "ash", "birch")
+    birch.terminate()
+    remove("birch", at=ash)
+    elm = JoiningAgent(workspace, "elm")
+    elm.join(token.encode())
+    ash.terminate()
+    elm.edit(f":{ash.gossip_port}", f":{birch.gossip_port}")
+    birch.start()
+    elm.start()
+    expect("removed", birch)
+    check_equal(readiness(elm), "waiting", "the new host, which has met only a removed one")
+    expect("ready", ash.start(), elm)
+
+
 def test_removed_before_a_rotation(workspace: Workspace) -> None:
     """Two removed hosts that have also missed a CA rotation learn of their removal, and admit no host."""
     (ash, birch, cedar), token = cluster(workspace, "ash", "birch", "cedar")

@@ -1,4 +1,5 @@
 import Glibc
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaRuntime
@@ -51,7 +52,14 @@ extension HostSetup {
         let invitation = Invitation(
             address: own, bootstrap: peers.isEmpty ? [signer.description] : peers, member: .init(certificate: grant.chain, key: key),
             caCertificates: grant.roots)
-        var outcome = try setup.setUp(invitation, Extras(settings: grant.settings, schema: grant.schema ?? []))
+        var extras = Extras(settings: grant.settings, schema: grant.schema ?? [])
+        extras.writeState = { configuration, account, files in
+            let path = DenialFile.path(database: Self.absolute(configuration.database.path))
+            // An existing file belongs to the agent, which may be running.
+            guard !grant.revocations.isEmpty, !Files.exists(path), let key = DERCertificate(pem: grant.chain)?.key else { return }
+            try files.file(path, Denials.file(ofJoining: key, revocations: grant.revocations), owner: account)
+        }
+        var outcome = try setup.setUp(invitation, extras)
         try? Files.remove(pendingKeyFile)
         outcome.notes.insert("the signer \(signer) issued a certificate for \(own)", at: 0)
         if grant.schema == nil,

@@ -306,7 +306,7 @@ package struct HostSetup {
 
     private static func isEmpty(_ folder: String) -> Bool { (try? Files.list(folder))?.allSatisfy { $0 == "lost+found" } == true }
 
-    private static func absolute(_ path: String) -> String {
+    static func absolute(_ path: String) -> String {
         let whole = path.hasPrefix("/") ? path : "\(Environment.workingDirectory)/\(path)"
         return "/" + whole.split(separator: "/").filter { $0 != "." }.joined(separator: "/")
     }

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 
 /// What a joining host sends over the enrollment channel (`docs/internals/joining.md`).
@@ -96,6 +97,8 @@ package struct JoinGrant: Hashable, Sendable {
     package var offeredSettings: [Setting] = []
     /// Nil if the signer's files are unreadable or too large to send.
     package var schema: [File]?
+    /// The records of the revoked keys. Empty if they are too large to send, or the signer runs an older release.
+    package var revocations: [ClusterRecord] = []
 
     static let fileLimit = 1_000
 
@@ -158,6 +161,12 @@ package enum JoinResponse: Hashable, Sendable {
                 body.writeString(file.name)
                 body.writeBytes(file.content)
             }
+            body.writeRecord { list in
+                for record in grant.revocations {
+                    list.writeString(record.key)
+                    list.writeBytes(record.value)
+                }
+            }
         case .refused(let code, let reason):
             body.write(UInt8(2))
             body.writeString(code.rawValue)
@@ -208,6 +217,7 @@ package enum JoinResponse: Hashable, Sendable {
                 guard JoinGrant.isFileName(file.name) else { throw MalformedInput("a schema file has an invalid name") }
                 grant.schema?.append(file)
             }
+            if !reader.isAtEnd { grant.revocations = try Self.revocations(in: reader.readBytes()) }
             self = .granted(grant)
         case 2:
             let (code, reason) = (try reader.readString(), try reader.readString())
@@ -223,6 +233,18 @@ package enum JoinResponse: Hashable, Sendable {
             self = .unknownToken(roots: roots)
         default: throw MalformedInput("it is of an unknown kind")
         }
+    }
+
+    private static func revocations(in bytes: ArraySlice<UInt8>) throws(MalformedInput) -> [ClusterRecord] {
+        var (reader, records) = (ByteReader(bytes), [ClusterRecord]())
+        while !reader.isAtEnd {
+            let (key, value) = (try reader.readString(), try reader.readBytes())
+            guard (1...ClusterRecord.keyByteLimit).contains(key.utf8.count), value.count <= ClusterRecord.valueByteLimit else {
+                throw MalformedInput("a revocation has an invalid size")
+            }
+            records.append(ClusterRecord(kind: .revocation, key: key, value: Array(value)))
+        }
+        return records
     }
 
     private static func mac(_ body: [UInt8], _ request: [UInt8], key: [UInt8], using crypto: any Cryptography) -> [UInt8] {

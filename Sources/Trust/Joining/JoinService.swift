@@ -193,6 +193,7 @@ package final class JoinService: Sendable {
                     throw SetupError("the signer is not ready, so it cannot tell whether the single-use token is used", code: .unavailable)
                 }
             }
+            let revocations = try await node.clusterRecords(of: .revocation)
             let chain = try await issuer.issueChain(publicKey: publicKey, hosts: names)
             if isSingleUse, token.usedBy == nil { try await consume(token, by: key.bytes) }
             let metadata: [String: String] = [
@@ -200,7 +201,7 @@ package final class JoinService: Sendable {
             ]
             node.log(.notice, "issued a certificate to a joining host", metadata: metadata)
             observer?(key, token.id)
-            return .granted(await grant(chain))
+            return .granted(await grant(chain, revocations))
         }
     }
 
@@ -250,15 +251,18 @@ package final class JoinService: Sendable {
         SetupError("the join token \(token.id) \(cause): create a new one with `patina join-token create`", code: code)
     }
 
-    private func grant(_ chain: [UInt8]) async -> JoinGrant {
+    private func grant(_ chain: [UInt8], _ revocations: [ClusterRecord]) async -> JoinGrant {
         let live = contacts(await node.members(), signers: await issuer.signerAddresses()).map { HostAndPort($0) }
         // A DNS name stays valid when hosts are replaced.
         let names = settings.bootstrap.compactMap { HostAndPort($0) }.filter { $0.literal == nil }
         let (shared, schema) = offer()
         var grant = JoinGrant(
             chain: chain, roots: issuer.roots, bootstrap: live + names, offeredSettings: shared, schema: schema.flatMap(JoinGrant.files))
-        let size = JoinResponse.granted(grant).bytes(answering: [], key: [], using: crypto).count
-        if size > JoinResponse.byteLimit { grant.schema = nil }
+        func fits() -> Bool { JoinResponse.granted(grant).bytes(answering: [], key: [], using: crypto).count <= JoinResponse.byteLimit }
+        if !fits() { grant.schema = nil }
+        grant.revocations = revocations
+        // Only some of a signer's records would lack exemptions, and so bar members.
+        if !fits() { grant.revocations = [] }
         return grant
     }
 }

@@ -52,7 +52,13 @@ extension CertificateService {
         while await node.sleep(for: pause) {
             let view = view
             // A host that has not synced yet knows no signer, but its certificate shows that there is one.
-            let path = view.certificates.compactMap(\.path).first { view.ca.renews($0) || $0.intermediates.first?.isSigner == true }
+            let paths = view.certificates.compactMap(\.path)
+            let managed = paths.first { view.ca.renews($0) || $0.intermediates.first?.isSigner == true }
+            // An invitation's certificate is from the root itself, so its host cannot tell. It asks only while it finds no peer.
+            var path = managed
+            if path == nil, round > 0, await knownHosts().count(where: \.isPresent) <= 1 {
+                path = paths.first(where: \.intermediates.isEmpty)
+            }
             round += 1
             let targets = path == nil ? [] : await historySources(isStarting: round <= Limits.historyRoundsAtStart)
             guard let path, !targets.isEmpty else {
@@ -61,8 +67,10 @@ extension CertificateService {
             }
             for target in targets where !Task.isCancelled {
                 do { try await followHistory(at: target, path) } catch {
-                    // An absent host usually does not answer, which is no news.
-                    guard !(error is EnrollmentError), refusals.count < Limits.historyWarnings, refusals.insert(target).inserted else {
+                    // An absent host usually does not answer, and a cluster without signers refuses. Neither is news.
+                    guard managed != nil, !(error is EnrollmentError), refusals.count < Limits.historyWarnings,
+                        refusals.insert(target).inserted
+                    else {
                         continue
                     }
                     node.log(.warning, "failed to ask a host for new roots and signers", metadata: ["host": target, "reason": "\(error)"])

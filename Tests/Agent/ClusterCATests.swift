@@ -308,7 +308,7 @@ struct ClusterCATests {
             database: .init(path: "\(folder)/state.db"), api: .init(bind: []),
             gossip: .init(bind: TestCA.address, security: .mutual(server: pair, ca: "\(folder)/ca.pem", client: pair)))
         let (store, roots, leaf) = (try #require(CertificateStore(configuration)), [own.root.certificate], own.member.certificate)
-        func install(_ certificate: DERCertificate) throws -> CertificateStore.HostCertificate {
+        func install(_ certificate: DERCertificate) throws -> HostCertificate {
             try Files.write(certificate.pem + own.signer.certificate.pem, to: pair.certificate)
             return try store.certificates(roots: roots)[0]
         }

@@ -89,9 +89,11 @@ def test_newcomer_knows_revocations(workspace: Workspace) -> None:
     elm.edit(f":{ash.gossip_port}", f":{birch.gossip_port}")
     birch.start()
     elm.start()
-    expect("removed", birch)
+    wait_until(lambda: "revoked" in elm.log_text(), TIMEOUT, "the new host refuses the removed one", 0.2)
     check_equal(readiness(elm), "waiting", "the new host, which has met only a removed one")
-    expect("ready", ash.start(), elm)
+    elm.terminate()
+    elm.edit(f":{birch.gossip_port}", f":{ash.gossip_port}")
+    expect("ready", ash.start(), elm.start())
 
 
 def test_removed_before_a_rotation(workspace: Workspace) -> None:

@@ -43,8 +43,8 @@ extension CAClient {
         try await addSigner(host, keyFile: keyFile, lifetime: lifetime) { roots in
             do throws(CertificateError) { return try CAKey.read(keyFile, for: roots) } catch {
                 throw CAError(
-                    "\(error). Run this as root on the host with the root key, or pass --ca-key. If the key is lost, run `patina ca rotate` "
-                        + "on a signer")
+                    "\(error). Run this as root on the host with the root key, or pass --ca-key. If the key is lost, run "
+                        + "`patina ca rotate` on a signer")
             }
         }
     }

@@ -37,7 +37,7 @@ let textTargets = [
     Target(name: "ca") { bytes in
         if let statement = try? CAStatement(bytes: bytes, using: .gnuTLS) { _ = (statement.isAuthentic, statement.record) }
         _ = try? ClusterCA(bytes: bytes, configured: [], using: .gnuTLS)
-        _ = (try? JSONValue(json: bytes)).map { (RotationReport($0), $0["chain"]?.certificates.map(\.isMember)) }
+        _ = (try? JSONValue(json: bytes)).map { (RotationReport($0), $0["chain"]?.certificates(using: .gnuTLS).map(\.isMember)) }
     },
     Target(name: "sql") { bytes in
         _ = SQLScanner.words(of: bytes)

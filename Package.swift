@@ -49,8 +49,13 @@ let package = Package(
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
         .target(name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", swiftSettings: strict),
         .target(
+            name: "PatinaTasks", dependencies: ["PatinaCore", "PatinaStore", "PatinaHost"], path: "Sources/Tasks", swiftSettings: strict),
+        .target(
+            name: "PatinaTrust", dependencies: ["PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaHost", "PatinaTasks"],
+            path: "Sources/Trust", swiftSettings: strict),
+        .target(
             name: "PatinaDiscovery",
-            dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost"],
+            dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaTasks"],
             path: "Sources/Discovery", swiftSettings: strict),
         // The simulator: one library for its users, several modules for the compiler, which takes each as a whole.
         .target(
@@ -66,7 +71,7 @@ let package = Package(
             name: "PatinaSimEngine",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "PatinaDiscovery", "PatinaJSON", "CSQLite",
+                "PatinaDiscovery", "PatinaTrust", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Engine", swiftSettings: strict),
         .target(
@@ -90,7 +95,8 @@ let package = Package(
         .target(
             name: "PatinaRuntime",
             dependencies: [
-                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "CNgtcp2",
+                "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaTrust",
+                "CNgtcp2",
                 "CGnuTLS", "CZstd",
             ],
             path: "Sources/Runtime", swiftSettings: strict),
@@ -154,7 +160,7 @@ let package = Package(
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaRuntime",
                 "PatinaHost", "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
-                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "CGnuTLS", "CLinux",
+                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "PatinaTrust", "CGnuTLS", "CLinux",
             ],
             path: "Sources/Agent", swiftSettings: strict),
         .target(
@@ -169,6 +175,7 @@ let package = Package(
                 "PatinaProtocol", "PatinaHost", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient",
                 "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
+                "PatinaTrust",
                 "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),
@@ -258,7 +265,8 @@ let package = Package(
         .testTarget(name: "IOTests", dependencies: ["PatinaIO", "PatinaProtocol"], path: "Tests/IO", swiftSettings: strict),
         .testTarget(name: "LoggingTests", dependencies: ["PatinaLogging", "PatinaJSON"], path: "Tests/Logging", swiftSettings: strict),
         .testTarget(
-            name: "RuntimeTests", dependencies: ["PatinaRuntime", "PatinaHost", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging"],
+            name: "RuntimeTests",
+            dependencies: ["PatinaRuntime", "PatinaHost", "PatinaAccess", "PatinaSim", "PatinaIO", "PatinaLogging", "PatinaTrust"],
             path: "Tests/Runtime",
             exclude: ["QUIC/aioquic_peer.py"], swiftSettings: strict),
         .testTarget(
@@ -282,6 +290,7 @@ let package = Package(
             name: "AgentTests",
             dependencies: [
                 "PatinaAgent", "PatinaClient", "PatinaHTTP", "PatinaWeb", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaJSON",
+                "PatinaTrust",
                 "TestSupport",
             ],
             path: "Tests/Agent",
@@ -298,7 +307,7 @@ if Context.environment["PATINA_OPTIMISED"] != nil {
     // No request, write or simulated event spends its time in these, so they are optimised for size.
     let cold: Set = [
         "PatinaTOML", "PatinaHCL", "PatinaCommandLine", "PatinaSchema", "PatinaSimScenario", "PatinaSimReport", "PatinaSim",
-        "PatinaPostgresCatalog", "PatinaAgent", "PatinaLive", "patina",
+        "PatinaPostgresCatalog", "PatinaTrust", "PatinaAgent", "PatinaLive", "patina",
     ]
     for target in package.targets {
         if target.type == .test {
@@ -331,7 +340,7 @@ if Context.environment["PATINA_FUZZ"] != nil {
             name: "fuzz",
             dependencies: [
                 "PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaSim", "PatinaWeb", "PatinaServices", "PatinaDNS",
-                "PatinaDiscovery", "PatinaConsul", "PatinaRuntime", "PatinaAgent",
+                "PatinaDiscovery", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaTrust",
             ],
             path: "Tests", exclude: ["Fuzz/Corpus", "Fuzz/Dictionaries"],
             sources: [

@@ -79,12 +79,12 @@ extension Simulation {
             case .full: disk.faults.capacity = 0
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
-                let isSpared = action.losesNothing && !othersHaveAll(of: host)
+                let isSpared = action.losesNothing && !othersHaveAll(of: host, host.process?.store?.ledger)
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
                     faultEffects.mark(firing)
-                    replace(disk, of: host, action)
+                    replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node])
                 }
             }
         }
@@ -117,13 +117,13 @@ extension Simulation {
         }
     }
 
-    private func replace(_ disk: SimulatedDisk, of host: SimulatedHost, _ action: DiskAction) {
+    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil) {
         agents?.availability.dataLost(at: host)
-        agents?.services?.databaseReplaced(at: host, by: action.fault)
-        switch action.fault {
+        agents?.services?.databaseReplaced(at: host, by: fault)
+        switch fault {
         case .wipe:
             wipe(disk, of: host)
-        case .restoreBackup(let reservation): restore(host, disk, from: backups[action.mark]?[host.index], reservation)
+        case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation)
         case .clone(let source):
             agents?.reads.isSuspended = true
             clone(hosts[source], onto: host, disk)
@@ -132,8 +132,8 @@ extension Simulation {
     }
 
     /// True if other running nodes durably have every version that this one has.
-    private func othersHaveAll(of host: SimulatedHost) -> Bool {
-        guard let ledger = host.process?.store?.ledger else { return false }
+    func othersHaveAll(of host: SimulatedHost, _ ledger: VersionLedger?) -> Bool {
+        guard let ledger else { return false }
         // A clone uses the same version numbers for different changes.
         guard !hosts.contains(where: { $0 !== host && $0.identity == host.identity }) else { return false }
         let departing = agents == nil ? [] : faults.occurrences.flatMap(\.departingNodes)
@@ -185,8 +185,11 @@ extension Simulation {
         host.hasLostData = true
         losses.databases[host.index] = copy?.schema
         if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
+        if reservation == .old, let snapshot = copy?.credentials { trust?.rollBack(host, to: snapshot) }
         if reservation == .lost { host.identityFile.text = nil }
-        if agents != nil, reservation != .old { return restoreBackup(of: backup, to: disk, of: host, keepsFiles: reservation == .kept) }
+        if agents != nil, reservation != .old {
+            return host.restoreBackup(of: backup, to: disk, keepsFiles: reservation == .kept, in: self)
+        }
         var contents: NamedFiles<[UInt8]?> = [:]
         for file in [DiskFault.File.database, .log] { contents[file.path] = .some(backup[file.path]) }
         switch reservation {
@@ -195,29 +198,6 @@ extension Simulation {
         case .old: contents[DiskFault.File.reservation.path] = .some(backup[DiskFault.File.reservation.path])
         }
         disk.replace(contents)
-    }
-
-    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
-    private func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, of host: SimulatedHost, keepsFiles: Bool) {
-        let (earlier, faults) = (SimulatedDisk(random: host.nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
-        earlier.replace(files.mapValues(Optional.init))
-        // An operator repeats the command until it succeeds.
-        let writesUntilPowerLoss = disk.writesUntilPowerLoss.take()
-        disk.faults = SimulatedDisk.Faults()
-        defer { (disk.faults, disk.writesUntilPowerLoss) = (faults, writesUntilPowerLoss) }
-        do throws(BackupError) {
-            try Backup.copy(earlier.location(SimulatedHost.databasePath), to: earlier.location("backup.db"))
-            if !keepsFiles || disk.isDead {
-                // Where there is no database, a restore moves its copy of the backup into place.
-                disk.wipe()
-                disk.replace([SimulatedHost.databasePath: earlier.copy()["backup.db"]])
-            }
-            try Backup.restore(
-                consuming: earlier.location("backup.db"), to: disk.location(SimulatedHost.databasePath), as: .actor(host.identity))
-        } catch {
-            if !host.isDamaged { stores.failures.append("node:\(host.index) at \(clock.now): a backup cannot be restored: \(error)") }
-        }
-        withExtendedLifetime(earlier) { disk.endProcess() }
     }
 
     // MARK: Store errors
@@ -269,6 +249,31 @@ extension Simulation {
     }
 }
 
+extension SimulatedHost {
+    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
+    fileprivate func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, keepsFiles: Bool, in simulation: Simulation) {
+        let (earlier, faults) = (SimulatedDisk(random: nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
+        earlier.replace(files.mapValues(Optional.init))
+        // An operator repeats the command until it succeeds.
+        let writesUntilPowerLoss = disk.writesUntilPowerLoss.take()
+        disk.faults = SimulatedDisk.Faults()
+        defer { (disk.faults, disk.writesUntilPowerLoss) = (faults, writesUntilPowerLoss) }
+        do throws(BackupError) {
+            try Backup.copy(earlier.location(Self.databasePath), to: earlier.location("backup.db"))
+            if !keepsFiles || disk.isDead {
+                // Where there is no database, a restore moves its copy of the backup into place.
+                disk.wipe()
+                disk.replace([Self.databasePath: earlier.copy()["backup.db"]])
+            }
+            try Backup.restore(
+                consuming: earlier.location("backup.db"), to: disk.location(Self.databasePath), as: .actor(identity))
+        } catch {
+            if !isDamaged { simulation.stores.failures.append("node:\(index) at \(simulation.now): a backup cannot be restored: \(error)") }
+        }
+        withExtendedLifetime(earlier) { disk.endProcess() }
+    }
+}
+
 extension FaultPlan.Occurrence {
     /// The nodes that it takes out of the cluster for good, so that they keep no data for the others.
     fileprivate var departingNodes: [Int] {
@@ -283,6 +288,7 @@ struct DiskCopy {
     /// The tables and columns of its database at that time.
     let schema: SchemaLosses.Database?
     let identities: String?
+    let credentials: TrustCluster.Snapshot?
 }
 
 extension DiskFault.File {

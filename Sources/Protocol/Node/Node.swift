@@ -384,7 +384,7 @@ public struct Node {
                 if ledger.contains(chunk.id) {
                     effects.append(.measure(.duplicate(chunk.id)))
                 } else if !offer(chunk, into: &effects), !applyQueue.contains(chunk.id) {
-                    sync.chunkWasDropped()
+                    sync.chunkWasDropped(chunk.id, now: now)
                 }
             case .arrivedTogether(let group):
                 // A reduced chunk of a deferred version may say that its table has been dropped.

@@ -16,6 +16,8 @@ struct CaughtUpTracker: Sendable {
     private static let wantedWhenNew = 8
     /// The maximum number of peers remembered, some of which may have departed.
     private static let peerLimit = 16
+    /// The maximum number of dropped chunks remembered.
+    private static let droppedLimit = 1_024
     /// How long to wait for more than `wanted` peers, and for a peer that is ahead but is not being synced with: it may be unreachable, or
     /// one of thousands.
     static let timeout = Duration.seconds(30)
@@ -27,6 +29,8 @@ struct CaughtUpTracker: Sendable {
     private var peers: [ActorID] = []
     /// The peers that have reported more versions, furthest ahead first.
     private var leads: [Lead] = []
+    /// The chunks from sessions for which the apply queue had no room.
+    private var dropped: [(id: ChunkID, at: Instant)] = []
     /// The number of sessions that reported more versions, up to `wanted`.
     private var behindSessions = 0
     /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
@@ -69,6 +73,13 @@ struct CaughtUpTracker: Sendable {
         if leads.count > Self.wanted { leads.removeLast() }
     }
 
+    /// The chunk may have come together with the end of its session, which then counts as complete. The node waits for the chunk instead,
+    /// for at most `timeout`.
+    mutating func wasDropped(_ id: ChunkID, now: Instant) {
+        if dropped.count == Self.droppedLimit { dropped.removeFirst(Self.droppedLimit / 2) }
+        dropped.append((id, now))
+    }
+
     /// Called in every sync round to expire old entries.
     mutating func age(to now: Instant, sessions: [ClientSession]) {
         let first = firstRound ?? now
@@ -77,6 +88,7 @@ struct CaughtUpTracker: Sendable {
         if let last = refusedAt, now - last >= Self.timeout { refusedAt = nil }
         for index in leads.indices where sessions.contains(where: { $0.server.actor == leads[index].peer }) { leads[index].askedAt = now }
         leads.removeAll { now - $0.askedAt >= Self.timeout }
+        dropped.removeAll { now - $0.at >= Self.timeout }
     }
 
     /// Forgets the peers that had nothing new.
@@ -102,6 +114,7 @@ struct CaughtUpTracker: Sendable {
     }
 
     private func hasReachedLeads(among members: MemberTable, _ ledger: VersionLedger) -> Bool {
+        guard dropped.allSatisfy({ ledger.contains($0.id) }) else { return false }
         guard let most = leads.first(where: { members.member($0.peer) != nil }) else { return true }
         return ledger.completeCount >= most.versions
     }

@@ -49,7 +49,8 @@ extension Sync {
     }
 
     /// The apply queue had no room for a chunk from a session, so the current sessions will not have delivered everything.
-    mutating func chunkWasDropped() {
+    mutating func chunkWasDropped(_ id: ChunkID, now: Instant) {
+        if !hasCaughtUp { caughtUp.wasDropped(id, now: now) }
         for index in own.indices { own[index].hasLostChunks = true }
     }
 

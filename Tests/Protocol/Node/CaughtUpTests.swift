@@ -51,6 +51,22 @@ import Testing
         expectLevelOnlyWithAll(cluster)
     }
 
+    @Test("caught up: a finished session proves nothing while a chunk of it that the apply queue dropped is missing")
+    func droppedChunk() {
+        let harness = SyncHarness(members: 2)
+        var ledger = VersionLedger()
+        func suffice() -> Bool { harness.sync.caughtUp.suffice(among: harness.context.members, ledger, hasDifferences: false) }
+        harness.sync.markCaughtUp(with: Sample.actor(1))
+        harness.sync.chunkWasDropped(Sample.id(1, 1), now: .zero)
+        #expect(!suffice())
+        ledger.apply(.completed(Sample.actor(1), versions: 1...1))
+        #expect(suffice())
+        // Its only holder may be gone for good.
+        harness.sync.chunkWasDropped(Sample.id(1, 2), now: .zero)
+        harness.sync.caughtUp.age(to: .zero + CaughtUpTracker.timeout, sessions: [])
+        #expect(suffice())
+    }
+
     @Test("caught up: two members of an empty cluster that hear of each other only through others do not wait for ever")
     func outOfReach() {
         let cluster = TestCluster(6)

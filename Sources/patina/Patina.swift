@@ -10,8 +10,8 @@ struct Patina: ParsableCommand {
         commandName: "patina",
         abstract: "A replicated SQLite database for service discovery, with a deterministic simulator.",
         discussion: """
-            Each host runs an agent with a full replica. Applications read and write it locally over HTTP. Changes spread by gossip and \
-            merge as CRDTs, so all replicas converge. The same protocol code runs in the simulator.
+            Each host runs an agent with a full replica. Applications read and write it locally, over HTTP or PostgreSQL's protocol. \
+            Changes spread by gossip and merge as CRDTs, so all replicas converge. The same protocol code runs in the simulator.
 
             Global options may come before or after the command, and override the configuration file.
 

@@ -63,11 +63,19 @@ extension CertificateService {
         return try await admissions().keys.contains(key)
     }
 
+    /// Blocks until the key is stored, because the signer may crash before the new host has met any member.
     func admit(_ key: PublicKeyID, name: String) {
         state.withLock { state in
             state.admissions.own.admit(key, name: name, at: node.unixTime)
             state.admissions.lastUpdate = 0
         }
+        // The next update repeats a failed write, and reports it.
+        try? saveAdmissions()
+    }
+
+    /// Blocks. The lock keeps an older register from replacing a newer one.
+    private func saveAdmissions() throws {
+        try files.withLock { _ in try store.saveAdmissions(state.withLock { $0.admissions.own }.bytes) }
     }
 
     func updateAdmissionsIfDue() async {
@@ -91,7 +99,7 @@ extension CertificateService {
             state.admissions.own.merge(joinedMeanwhile)
         }
         if register != before.saved {
-            try await node.runBlocking { [self] in try store.saveAdmissions(register.bytes) }
+            try await node.runBlocking { [self] in try saveAdmissions() }
             state.withLock { $0.admissions.saved = register }
         }
         // The register must not be the cluster's first record (see `announceOwnSigners`).

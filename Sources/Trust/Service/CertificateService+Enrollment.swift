@@ -103,11 +103,13 @@ extension CertificateService {
         guard let key = crypto.id(ofPublicKey: publicKey) else { throw CAError("the public key is invalid") }
         guard !revocations.contains(key) else { throw CAError("the key is revoked") }
         state.withLock { $0.lastJoin = node.unixTime }
-        let chain = try await node.runBlocking { [self] in
-            try issue(hasNewNames: true) { own, now, end in try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end) }
+        return try await node.runBlocking { [self] in
+            let chain = try issue(hasNewNames: true) { own, now, end in
+                try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end)
+            }
+            admit(key, name: hosts.first ?? "")
+            return chain
         }
-        admit(key, name: hosts.first ?? "")
-        return chain
     }
 
     private func renew(_ path: CertificatePath) throws -> [UInt8] {

@@ -120,8 +120,7 @@ import Testing
         _ = cluster.b.ask(.write(offset: 0, try cluster.a.makeCopy()))
         _ = cluster.b.ask(.dropTaken)
         for ddl in ["CREATE TABLE IF NOT EXISTS x (id PRIMARY KEY)", "ALTER TABLE x ADD v", "DROP TABLE x"] {
-            let error = #expect(throws: StoreError.self) { try cluster.b.run(ddl) }
-            #expect(error?.code == .notPossibleNow)
+            #expect(cluster.b.failure(of: ddl) == .notPossibleNow)
         }
         try cluster.converge()
         try cluster.b.run("ALTER TABLE x ADD v")

@@ -137,6 +137,20 @@ def test_damaged_credentials(workspace: Workspace) -> None:
     refuse(host, token, "host_removed")
 
 
+def test_admission_cannot_be_stored(workspace: Workspace) -> None:
+    """A signer that cannot store an admission grants no join, because a crash would lock the new host out."""
+    first, host = found(workspace, "first"), JoiningAgent(workspace, "host")
+    token, register = create_token(first, "--single-use"), first.directory / "data/tls-state.db/admissions"
+    wait_until(register.exists, 60, "the signer has stored its register")
+    first.terminate()
+    register.unlink()
+    register.mkdir()
+    expect("ready", first.start())
+    check_equal(host.join(token, "--timeout", "2").get("code"), "unavailable", "the refusal")
+    register.rmdir()
+    join(host, token)
+
+
 @time_limit(240)
 def test_removed_signer(workspace: Workspace) -> None:
     """A host whose token names a removed signer first, which runs again, joins the real cluster."""

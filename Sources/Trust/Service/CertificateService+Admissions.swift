@@ -64,13 +64,12 @@ extension CertificateService {
     }
 
     /// Blocks until the key is stored, because the signer may crash before the new host has met any member.
-    func admit(_ key: PublicKeyID, name: String) {
+    func admit(_ key: PublicKeyID, name: String) throws {
         state.withLock { state in
             state.admissions.own.admit(key, name: name, at: node.unixTime)
             state.admissions.lastUpdate = 0
         }
-        // The next update repeats a failed write, and reports it.
-        try? saveAdmissions()
+        try saveAdmissions()
     }
 
     /// Blocks. The lock keeps an older register from replacing a newer one.

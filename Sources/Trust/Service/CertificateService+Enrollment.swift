@@ -107,7 +107,7 @@ extension CertificateService {
             let chain = try issue(hasNewNames: true) { own, now, end in
                 try own.key.issueMember(for: publicKey, hosts: hosts, now: now, end: end)
             }
-            admit(key, name: hosts.first ?? "")
+            try admit(key, name: hosts.first ?? "")
             return chain
         }
     }

@@ -50,7 +50,13 @@ class Reader:
         return run(self.arguments(command), self.workspace.directory, SECONDS, expect, self.environment).stdout
 
     def wait_for(self, command: str, text: str) -> None:
-        wait_until(lambda: text in self.run(command), 30, f"`{command}` prints {text!r}", pause=0.1)
+        """A node that has not synced yet makes the command fail, so a failure is retried too."""
+
+        def prints() -> bool:
+            done = run(self.arguments(command), self.workspace.directory, SECONDS, None, self.environment)
+            return done.returncode == 0 and text in done.stdout
+
+        wait_until(prints, 60, f"`{command}` succeeds and prints {text!r}", pause=0.1)
 
 
 def test_readme(workspace: Workspace) -> None:

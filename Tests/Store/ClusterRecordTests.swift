@@ -72,6 +72,20 @@ import Testing
         #expect(try store.changeClusterRecords([.delete(Self.kind, key: "0"), .put(Self.record("more"))]).version != nil)
     }
 
+    @Test("cluster records: no limit refuses or hides a revocation", arguments: ["revocation", "removal", "join-token-revocation", "token"])
+    func revocationBeyondLimits(name: String) throws {
+        let store = try StoreHarness("records-beyond-\(name)").store(1, schema: Self.schema)
+        let (kind, value) = (ClusterRecord.Kind(name), [UInt8](repeating: 7, count: ClusterRecord.valueByteLimit))
+        // The number of tokens is limited. The other kinds are filled beyond what a node reads of a limited one.
+        for batch in 0..<(name == "token" ? 1 : 4) {
+            _ = try store.changeClusterRecords(
+                (0..<kind.byteLimit / value.count).map { .put(Self.record("\(batch)/\($0)", value, kind: kind)) })
+        }
+        let revocation = Self.record("revoked/a/1", kind: kind)
+        _ = try store.changeClusterRecords([.put(revocation)])
+        #expect(try store.clusterRecords(of: kind).last == revocation)
+    }
+
     @Test("cluster records: their table cannot be written or paused, is not listed, and keeps its tombstones")
     func hidden() throws {
         let store = try StoreHarness("records-hidden").store(1, schema: Self.schema, retention: .seconds(60))

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 extension HostRemoval {
-    /// The number of forgotten hosts whose records are kept. It leaves most of the kind's room to permanent removals.
+    /// The number of forgotten hosts whose records are kept.
     static let forgottenLimit = 4_096
 
     /// The changes that record removals. They also delete the records of forgotten hosts that a later generation has superseded, and the

@@ -5,7 +5,7 @@ import PatinaStore
 
 /// The file that holds a host's `Denials`, as it was at the start.
 package struct DenialFile: Sendable {
-    /// More than the limits of the cluster records allow.
+    /// Room for about a million removed hosts.
     private static let byteLimit = 512 << 20
 
     private let path: String

@@ -14,18 +14,28 @@ enum ClusterRecordTable {
     /// Nodes that write concurrently can exceed a kind's limits together, so reading allows this multiple of them.
     private static let readFactor = 4
 
+    /// A limit on these kinds would let a host or a join token stay in. They grow only by an operator's command for one that exists, and
+    /// the removals that are not permanent have a limit of their own.
+    private static let revokingKinds = ["revocation", "removal", "join-token-revocation"].map(ClusterRecord.Kind.init)
+
+    /// Whether the limits of its kind can refuse a record. Each API token is revoked once, so `readFactor` leaves room for that.
+    static func isLimited(_ record: ClusterRecord) -> Bool {
+        !revokingKinds.contains(record.kind) && !(record.kind.name == "token" && record.key.hasPrefix("revoked/"))
+    }
+
     /// Skips rows that no release writes.
     static func read(_ kind: ClusterRecord.Kind, _ connection: Connection) throws(StoreError) -> [ClusterRecord] {
+        let limit: Usage = revokingKinds.contains(kind) ? (.max, .max) : (readFactor * kind.countLimit, readFactor * kind.byteLimit)
         let statement = try connection.statement(
             """
             SELECT key, value FROM \(table) WHERE kind = ?1 AND typeof(key) = 'text' AND typeof(value) = 'blob'
                 AND length(CAST(key AS BLOB)) <= \(ClusterRecord.keyByteLimit) AND length(value) <= \(ClusterRecord.valueByteLimit)
-            ORDER BY key LIMIT \(readFactor * kind.countLimit)
+            ORDER BY key LIMIT \(limit.count)
             """)
         defer { statement.reset() }
         try statement.bind(1, Value.text(kind.name))
         var (records, bytes) = ([ClusterRecord](), 0)
-        while bytes < readFactor * kind.byteLimit, try statement.step() {
+        while bytes < limit.bytes, try statement.step() {
             let record = ClusterRecord(kind: kind, key: statement.text(0), value: statement.blob(1))
             records.append(record)
             bytes += record.value.count

@@ -128,7 +128,7 @@ struct CARotate: ParsableCommand {
     @Flag(help: "Stop when all hosts trust the new root, and print it for the clients of the HTTP API.")
     var prepare = false
 
-    @Flag(help: "Take over from an unfinished rotation whose host or new key is lost.")
+    @Flag(help: "Take over from an unfinished rotation whose host or new key is lost, or trust a clock that has jumped.")
     var force = false
 
     @Flag(help: "Make the hosts that miss the rotation join again. Use it if a root's or a signer's key was stolen.")

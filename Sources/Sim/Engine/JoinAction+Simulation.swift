@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
 import PatinaTrust
@@ -78,8 +79,11 @@ final class PendingJoin {
     private func replaceMachine(_ grant: JoinGrant) {
         if let disk = host.disk { simulation.replace(disk, of: host, by: .wipe) }
         for mark in simulation.backups.keys.sorted() { simulation.backups[mark]?[host.index] = nil }
-        cluster.checker.stored[host.index] = []
+        cluster.checker.joined(host, revocations: grant.revocations)
         host.credentials = MachineCredentials(crypto, roots: grant.roots, chain: grant.chain, wall: host.wall)
+        if !grant.revocations.isEmpty {
+            host.credentials?.files.denials = Denials.file(ofJoining: crypto.machine, revocations: grant.revocations)
+        }
         host.bootstrap = grant.bootstrap.compactMap(\.literal)
         if !action.reusesName { host.renames += 1 }
     }

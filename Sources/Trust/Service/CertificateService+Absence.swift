@@ -54,11 +54,8 @@ extension CertificateService {
             // A host that has not synced yet knows no signer, but its certificate shows that there is one.
             let paths = view.certificates.compactMap(\.path)
             let managed = paths.first { view.ca.renews($0) || $0.intermediates.first?.isSigner == true }
-            // An invitation's certificate is from the root itself, so its host cannot tell. It asks only while it finds no peer.
-            var path = managed
-            if path == nil, round > 0, await knownHosts().count(where: \.isPresent) <= 1 {
-                path = paths.first(where: \.intermediates.isEmpty)
-            }
+            // An invitation's certificate is from the root itself, so its host cannot tell, and asks all the same.
+            let path = managed ?? (round > 0 ? paths.first(where: \.intermediates.isEmpty) : nil)
             round += 1
             let targets = path == nil ? [] : await historySources(isStarting: round <= Limits.historyRoundsAtStart)
             guard let path, !targets.isEmpty else {

@@ -113,7 +113,7 @@ extension CertificateService {
             ("certificates", .array(certificates)), ("renewals", number(state.renewals)), ("rotation", rotation ?? .null),
             ("completed", text(ca.completed)), ("retired", .array(ca.retired.map { text($0) })),
             ("problems", .array(symptoms.map { .string($0.text) })), ("outdated_files", text(outdatedFiles(state.view))),
-            ("absent", .array(listed)), ("absent_count", number(absent.count)))
+            ("absent", .array(listed)), ("absent_count", number(absent.count)), ("clock_jump_secs", number(clockJump)))
     }
 
     // MARK: Signers

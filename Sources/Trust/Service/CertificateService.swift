@@ -102,10 +102,13 @@ package final class CertificateService: Sendable {
     let state = Mutex(State())
     /// Serialises everything that changes the files.
     let files = Mutex(())
+    /// Both clocks when the process started.
+    private let started: (steady: Instant, unixTime: Int)
 
     /// Blocks while it reads the files.
     package init(_ node: any TrustHost, store: any CertificateStorage, settings: Settings) {
         (self.node, crypto, self.store, self.settings) = (node, node.crypto, store, settings)
+        started = (node.now, node.unixTime)
         loadAdmissions()
         refresh()
     }
@@ -153,6 +156,8 @@ package final class CertificateService: Sendable {
     /// The roots that are trusted now, as PEM.
     var roots: [UInt8] { view.ca.roots.flatMap(\.pem) }
     var isSigner: Bool { !ownSigners.isEmpty }
+    /// The seconds by which the wall clock has been set forward since the start. A correction cancels a jump.
+    var clockJump: Int { node.unixTime - started.unixTime - (node.now - started.steady).seconds }
 
     /// Those that are valid now come first, and among them that of the latest root.
     var ownSigners: [OwnSigner] {

@@ -53,9 +53,8 @@ final class TrustChecker {
 
     // MARK: Revocations
 
-    /// Call at the start of a process, and whenever its records change.
-    func recordsChanged(_ process: TrustProcess, at host: SimulatedHost, isStarting: Bool) {
-        let subjects = process.storedRecords.compactMap { record -> Stored.Subject? in
+    private static func subjects(of records: [ClusterRecord]) -> [Stored.Subject] {
+        records.compactMap { record -> Stored.Subject? in
             switch record.kind {
             case .revocation: PublicKeyID(String(record.key.prefix { $0 != "/" })).map { .key($0) }
             case .joinTokenRevocation, .joinTokenUse: .joinToken(record.key)
@@ -63,6 +62,16 @@ final class TrustChecker {
             default: nil
             }
         }
+    }
+
+    /// A new machine knows only the revocations that came with its certificate.
+    func joined(_ host: SimulatedHost, revocations: [ClusterRecord]) {
+        stored[host.index] = Self.subjects(of: revocations).map { Stored(subject: $0, at: now) }
+    }
+
+    /// Call at the start of a process, and whenever its records change.
+    func recordsChanged(_ process: TrustProcess, at host: SimulatedHost, isStarting: Bool) {
+        let subjects = Self.subjects(of: process.storedRecords)
         if isStarting { findings.outcome.keptRevocations += UInt64(stored[host.index].count { !subjects.contains($0.subject) }) }
         for subject in subjects where !hasStored(subject, host, by: now) { stored[host.index].append(Stored(subject: subject, at: now)) }
         for case .key(let key) in stored[host.index].map(\.subject) where !process.revocations.contains(key) {

@@ -26,7 +26,8 @@ extension SwarmFeature {
         let rotator = draw.loseSigner()
         draw.useTokens(rotator: rotator)
         draw.outlastCertificates(rotator: rotator)
-        draw.sometimes("clock-skew", ("by", draw.pick("3s", "20s")), ("for", "2s..15s"))
+        // Certificates are backdated by an hour, so only the largest skew makes one not valid yet.
+        draw.sometimes("clock-skew", ("by", draw.pick("3s", "20s", "3h")), ("for", "2s..15s"))
         for _ in 0..<draw.pick(0, 1, 2) { draw.loseFiles(at: draw.moment(), rotator: rotator) }
     }
 

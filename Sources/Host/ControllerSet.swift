@@ -168,17 +168,19 @@ package final class ControllerSet: ControllerContext {
 
     package var removalProblem: String? {
         let cause: String
+        var repair = ""
         if let removal = host.node.ownRemoval ?? denials?.reports.notice {
             let author = removal.authorName.isEmpty ? "\(removal.author)" : removal.authorName
             cause = "this host was removed from the cluster by \(author) at \(utcText(unixMilliseconds: Int64(clamping: removal.time)))"
         } else if let peer = denials?.reports.refusals.first?.address ?? refusingPeer().flatMap({ isAlone ? $0 : nil }) {
             // A host that was offline during its removal is refused before it can receive the record.
             cause = "this host was removed from the cluster: \(peer) refuses its certificate as revoked"
+            repair = "If only its signer was removed, `patina init join` with a new token repairs it and keeps its writes. "
         } else {
             return nil
         }
-        return "\(cause). It receives no data, and its writes reach no other host. To join again as a new host, stop the agent, move "
-            + "its database, configuration and keys away, and run `patina init join` with a new token"
+        return "\(cause). It receives no data, and its writes reach no other host. \(repair)To join again as a new host, stop the agent, "
+            + "move its database, configuration and keys away, and run `patina init join` with a new token"
     }
 
     package func hostStates() -> [HostReport] { hostStates(now: now) }

@@ -39,6 +39,15 @@ struct AdmissionRegisterTests {
         #expect(register.entries.map(\.revision) == [4])
     }
 
+    @Test("admissions: an entry keeps the newest former keys, which are not admitted")
+    func formerKeys() throws {
+        var register = AdmissionRegister()
+        for number in 1...12 { register.note(try host(1, key: number), at: now) }
+        let stored = AdmissionRegister(bytes: register.bytes)
+        #expect(try stored.entries.flatMap(\.formerKeys) == (4...11).map(key))
+        #expect(try stored.keys(at: now) == [key(12)])
+    }
+
     @Test("admissions: a new key replaces the old one, and outdated knowledge does not bring that back")
     func newKey() throws {
         let old = registering(try host(1))

@@ -21,6 +21,7 @@ struct JoinTests {
 
         func isRevoked(_ key: PublicKeyID) -> Bool { false }
         func isAdmitted(_ key: PublicKeyID) async throws(StoreError) -> Bool { false }
+        func awaitedPeers() async throws(StoreError) -> [String] { [] }
         func signerAddresses() async -> [Address] { [JoinTests.signer] }
         func issueChain(publicKey: [UInt8], hosts: [String]) async throws -> [UInt8] { publicKey }
     }

@@ -10,6 +10,7 @@ import PatinaTrust
 /// What the certificate service needs of a node.
 package protocol EnrollmentNode: NodeAccess {
     var revocations: RevocationList { get }
+    func hasSyncedWithPeers() async -> Bool
     func apply(_ managed: ManagedCredentials) throws(QUICError)
     func serveEnrollment(_ handler: EnrollmentHandler?) async
     func noteRefusal(from address: Address, key: PublicKeyID) async
@@ -53,6 +54,7 @@ struct NodeTrustHost: TrustHost, LocalEnvironment {
     var revocations: RevocationList { node.revocations }
 
     func hasCaughtUp() async -> Bool { await node.hasCaughtUp() }
+    func hasSyncedWithPeers() async -> Bool { await node.hasSyncedWithPeers() }
     func members() async -> [Member] { await node.snapshot(including: .members)?.members ?? [] }
     func register() async -> HostRegister? { await node.snapshot(including: .register)?.register }
     func noteRefusal(from address: Address, key: PublicKeyID) async { await node.noteRefusal(from: address, key: key) }

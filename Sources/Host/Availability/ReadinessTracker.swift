@@ -55,7 +55,7 @@ package struct ReadinessTracker: Sendable {
     /// A preparation has finished since the node joined this cluster.
     private(set) var isPrepared = false
     /// A preparation has finished after the node received its peers' versions.
-    private var isPreparedWithPeers = false
+    package private(set) var isPreparedWithPeers = false
     /// Once true, it stays true.
     package private(set) var isReady = false
 

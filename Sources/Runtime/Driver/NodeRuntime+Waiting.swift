@@ -17,6 +17,8 @@ extension NodeRuntime {
         return await driver.link.ready.wait(atMost: Self.standaloneTimeout) != nil
     }
 
+    package func hasSyncedWithPeers() async -> Bool { await ask { $0.controllers?.readiness.isPreparedWithPeers == true } == true }
+
     package var availability: AvailabilityBoard { driver.link.board }
 
     /// Sets the work that must run each time the node catches up, before it counts as synced and ready.

@@ -13,6 +13,7 @@ package struct Admission: Hashable, Sendable {
     private static let (ephemeralFlag, memberFlag): (UInt8, UInt8) = (1, 2)
     /// The end of the year 9999.
     private static let latestExpiry = 253_402_300_799
+    static let formerKeyLimit = 8
 
     struct Member: Hashable, Sendable {
         let actor: ActorID
@@ -21,6 +22,8 @@ package struct Admission: Hashable, Sendable {
 
     /// Never empty.
     package let keys: [PublicKeyID]
+    /// The keys that the host had before, oldest first. They cannot renew, and the host's removal revokes them.
+    var formerKeys: [PublicKeyID] = []
     /// Empty if it is not known. The name and the address serve only to show and to find the host.
     let name: String
     /// Nil for a host that has received its first certificate, but has not been seen as a member yet.
@@ -55,6 +58,7 @@ package struct Admission: Hashable, Sendable {
             writer.write(member.actor)
             writer.write(member.address)
         }
+        if !formerKeys.isEmpty { writer.writeBytes(formerKeys.flatMap(\.bytes)) }
         return ClusterRecord(kind: .admission, key: id, value: writer.bytes)
     }
 
@@ -76,5 +80,6 @@ package struct Admission: Hashable, Sendable {
         else { throw MalformedInput("an admission has no key") }
         self = entry
         self.revision = revision
+        formerKeys = PublicKeyID.list((try? reader.readBytes()) ?? []).suffix(Self.formerKeyLimit)
     }
 }

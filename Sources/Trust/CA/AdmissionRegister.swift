@@ -77,6 +77,7 @@ struct AdmissionRegister: Hashable, Sendable {
         var new = entry
         if let old = byID[entry.id] {
             new.revision = old.revision
+            new.formerKeys = (old.formerKeys + old.keys).filter { !entry.keys.contains($0) }.suffix(Admission.formerKeyLimit)
             let lastsLongEnough = old.expires > now + Limits.absence(isEphemeral: old.isEphemeral)
             if lastsLongEnough, old.isEphemeral == new.isEphemeral { new.expires = old.expires }
             if new != old, new.revision < .max { new.revision += 1 }

@@ -136,7 +136,8 @@ package struct RemovalPlan {
             var host = all[member.actor] ?? Candidate(actor: member.actor)
             if host.name == nil, !entry.name.isEmpty { host.name = entry.name }
             if host.keysInUse.isEmpty { host.keysInUse = entry.keys }
-            (host.address, host.keys) = (host.address ?? member.address, host.keys + entry.keys.filter { !host.keys.contains($0) })
+            let unknown = (entry.keys + entry.formerKeys).filter { !host.keys.contains($0) }
+            (host.address, host.keys) = (host.address ?? member.address, host.keys + unknown)
             all[member.actor] = host
         }
         for removal in removals.sorted(by: { $0.time > $1.time }) {

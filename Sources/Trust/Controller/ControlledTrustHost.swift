@@ -63,6 +63,7 @@ final class ControlledTrustHost: ControlledMachine, TrustHost, @unchecked Sendab
     var revocations: RevocationList { driver?.revocations ?? RevocationList() }
 
     func hasCaughtUp() -> Bool { availability.removal == nil && context?.readiness.isReady == true }
+    func hasSyncedWithPeers() -> Bool { context?.readiness.isPreparedWithPeers == true }
     func members() -> [Member] { context?.node.members ?? [] }
 
     func directory() -> HostDirectory? {

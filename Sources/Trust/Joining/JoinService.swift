@@ -13,6 +13,8 @@ protocol JoinIssuer: Sendable {
     func isRevoked(_ key: PublicKeyID) -> Bool
     /// Whether the key is in the admission register.
     func isAdmitted(_ key: PublicKeyID) async throws(StoreError) -> Bool
+    /// The names of the permanent hosts that may have run while this one was down; empty once it has caught up with a peer.
+    func awaitedPeers() async throws(StoreError) -> [String]
     /// The gossip addresses of the signers, live ones first.
     func signerAddresses() async -> [Address]
     /// Returns the certificate and its intermediate CA, as PEM.
@@ -124,14 +126,15 @@ package final class JoinService: Sendable {
         var response: JoinResponse
         do {
             let request = try JoinRequest(bytes: bytes)
-            // It is read first, because the node may catch up after the tokens were read.
-            let availability = node.mutant == .removedSignerAdmits ? Availability() : node.availability
+            // They are read first, because the node may catch up after the tokens were read.
+            let (awaited, availability) =
+                node.mutant == .removedSignerAdmits ? ([], Availability()) : (try await issuer.awaitedPeers(), node.availability)
             let all = try await JoinTokenRecord.all(at: node)
             let ids = all.map(\.id)
             claims.withLock { claims in if claims.count > Limits.tokens { claims = claims.filter { ids.contains($0.key) } } }
             token = ids.firstIndex(of: request.tokenID).map { all[$0] }
             response = .unknownToken(roots: issuer.rootKeys)
-            if let token { response = try await answer(request, token, availability, from: remote) }
+            if let token { response = try await answer(request, token, availability, awaiting: awaited, from: remote) }
         } catch let error as MalformedInput {
             response = .refused(.badRequest, reason: "the request to join is invalid: \(error)")
         } catch let rejection as ChainRejection {
@@ -148,9 +151,9 @@ package final class JoinService: Sendable {
         return response.bytes(answering: bytes, key: token?.responseKey, using: crypto)
     }
 
-    private func answer(_ request: JoinRequest, _ token: JoinTokenRecord, _ availability: Availability, from remote: Address) async throws
-        -> JoinResponse
-    {
+    private func answer(
+        _ request: JoinRequest, _ token: JoinTokenRecord, _ availability: Availability, awaiting peers: [String], from remote: Address
+    ) async throws -> JoinResponse {
         // With this code, the joining host goes on to the next member.
         guard availability.removal == nil else {
             throw SetupError("\(settings.name) was removed from the cluster", code: .unavailable)
@@ -185,7 +188,7 @@ package final class JoinService: Sendable {
             guard issuer.isSigner, !isSingleUse || token.issuer == node.actor else {
                 throw SetupError("\(settings.name) is not a signer for this token", code: .unavailable)
             }
-            if !availability.isCopyCurrent { try await demandKnown(key) }
+            if !availability.isCopyCurrent || !peers.isEmpty { try await demandKnown(key, awaiting: peers) }
             if isSingleUse, token.usedBy == nil {
                 try await node.requireClusterRecords()
                 // A database that was restored under the same actor ID may lack the use.
@@ -206,13 +209,14 @@ package final class JoinService: Sendable {
     }
 
     /// A signer that has not caught up may have missed its own removal or the token's revocation, so it admits no new key.
-    private func demandKnown(_ key: PublicKeyID) async throws {
+    private func demandKnown(_ key: PublicKeyID, awaiting peers: [String]) async throws {
         if try await issuer.isAdmitted(key) { return }
         // A former member whose admission has expired is not new either.
         let hosts = await node.register()?.hosts ?? []
         if hosts.contains(where: { $0.keysInUse.contains(key) }) { return }
+        let names = peers.isEmpty ? "" : " (such as \(node.printable(peers.prefix(Limits.members).joined(separator: ", "))))"
         throw SetupError(
-            "\(settings.name) has not caught up with its cluster, so it admits no new host; if its peers are gone for "
+            "\(settings.name) has not caught up with its cluster, so it admits no new host; if its peers\(names) are gone for "
                 + "good, run `patina cluster remove` there for each, and take them out of its gossip.bootstrap", code: .unavailable)
     }
 

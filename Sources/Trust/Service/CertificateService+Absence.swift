@@ -24,15 +24,17 @@ extension CertificateService {
         return try await node.runBlocking { [self] in try ca.renewable(chain, revocations, retired: retired) }
     }
 
-    /// The announcements that lead to the current roots, and the grants of the current signers. A revoked key gets only the announcements,
-    /// without which its host could not authenticate the refusal.
+    /// The announcements that lead to the current roots, and the grants of the current signers. A revoked chain gets only the
+    /// announcements, without which its host could not authenticate the refusal.
     func history(for chain: [DERCertificate]) async throws -> JSONValue {
         let (ca, revocations) = (view.ca, revocations)
         let all = try await rotationProofs()
         var isRevoked = false
-        if let leaf = chain.first, revocations.contains(leaf.key) {
+        if !revocations.keys.isEmpty {
             let roots: [DERCertificate] = ca.roots + all.map(\.sponsor)
-            isRevoked = try await node.runBlocking { CertificatePath(chain, roots: roots) != nil }
+            isRevoked = try await node.runBlocking {
+                CertificatePath(chain, roots: roots).map { revocations.bars($0.leaf.key, issuers: $0.issuers) } == true
+            }
         }
         if !isRevoked { _ = try await renewablePath(chain) }
         let proofs = RotationProof.leading(to: ca.roots.map(\.key).filter { !revocations.contains($0) }, among: all)

@@ -10,6 +10,8 @@ extension CertificateService {
         var saved = AdmissionRegister()
         /// The admitted keys at the latest update, so that a renewal need not read the register.
         var keys = Set<PublicKeyID>()
+        /// The keys in the file when the process started.
+        var initialKeys = Set<PublicKeyID>()
         var lastUpdate: Int = 0
         var error: String?
     }
@@ -30,7 +32,7 @@ extension CertificateService {
     func loadAdmissions() {
         do {
             let register = AdmissionRegister(bytes: try store.readAdmissions() ?? [])
-            state.withLock { ($0.admissions.own, $0.admissions.saved) = (register, register) }
+            state.withLock { $0.admissions = .init(own: register, saved: register, initialKeys: Set(register.entries.flatMap(\.keys))) }
         } catch {
             node.log(
                 .warning, "failed to read the admission register; rebuilding it",
@@ -61,6 +63,15 @@ extension CertificateService {
         if node.mutant == .membersRenewedOnly { return await knownHosts().contains { $0.keys.contains(key) } }
         if state.withLock({ $0.admissions.keys.contains(key) }) { return true }
         return try await admissions().keys.contains(key)
+    }
+
+    /// The register's file outlasts the database, so it also names the peers of a host that was restored and knows no member.
+    func awaitedPeers() async throws(StoreError) -> [String] {
+        let initialKeys = state.withLock { $0.admissions.initialKeys }
+        guard !initialKeys.isEmpty, await !node.hasSyncedWithPeers() else { return [] }
+        let current = try await admissions()
+        let others = initialKeys.subtracting(current.members.first { $0.actor == node.actor }?.keys ?? [])
+        return current.register.entries.filter { !$0.isEphemeral && $0.keys.contains(where: others.contains) }.map(\.label)
     }
 
     /// Blocks until the key is stored, because the signer may crash before the new host has met any member.

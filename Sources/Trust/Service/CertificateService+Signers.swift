@@ -69,14 +69,15 @@ extension CertificateService {
 
     // MARK: Identifying
 
-    /// Finds the signers that have got a new host key since their grant, and returns the members. A host with a signer's name and address
+    /// Finds the signers that have got a new host key since their grant, and returns the members. A host with a signer's name
     /// counts only if it signs its host key with that signer's key.
     @discardableResult
     func identifySigners() async -> [KnownHost] {
         let (hosts, grants) = (await knownHosts(), view.ca.signers(revocations, now: node.unixTime).map(\.grant))
         var proven: [PublicKeyID: PublicKeyID] = [:]
         for grant in grants where !hosts.holding(grant).contains(where: \.isPresent) {
-            guard let host = hosts.first(where: { $0.isPresent && $0.resembles(grant) }), let key = host.keys.first,
+            let named = hosts.filter { $0.isPresent && ($0.resembles(grant) || $0.name == grant.host) }
+            guard let host = named.first(where: { $0.resembles(grant) }) ?? named.first, let key = host.keys.first,
                 await proves(host, key: key, toHold: grant)
             else { continue }
             proven[grant.certificate.key] = key

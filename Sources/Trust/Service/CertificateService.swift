@@ -157,7 +157,7 @@ package final class CertificateService: Sendable {
     var roots: [UInt8] { view.ca.roots.flatMap(\.pem) }
     var isSigner: Bool { !ownSigners.isEmpty }
     /// The seconds by which the wall clock has been set forward since the start. A correction cancels a jump.
-    var clockJump: Int { node.unixTime - started.unixTime - (node.now - started.steady).seconds }
+    var clockJump: Int { node.unixTime - started.unixTime - Int((node.now - started.steady).components.seconds) }
 
     /// Those that are valid now come first, and among them that of the latest root.
     var ownSigners: [OwnSigner] {

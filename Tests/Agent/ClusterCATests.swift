@@ -211,6 +211,14 @@ struct ClusterCATests {
         #expect(!isImmediate)
     }
 
+    @Test("after the clock is set back, a failed renewal is retried well within the certificate's lifetime")
+    func retryAfterClockCorrection() {
+        var schedule = RenewalSchedule()
+        schedule.failed("no answer", now: 10_800, lifetime: 80, random: 0)
+        let attempt = (0..<400).first { schedule.isTime(now: $0, members: 3, lifetime: 80, random: 0) }
+        #expect(attempt == 10)
+    }
+
     @Test("a rotation waits for hosts that are down or behind, and not for dead ephemeral or replaced ones")
     func progress() throws {
         let (root, other) = (try #require(PublicKeyID(bytes: Array(1...16))), try #require(PublicKeyID(bytes: Array(2...17))))

@@ -34,9 +34,10 @@ struct RenewalSchedule: Hashable, Sendable {
     ///
     /// - Parameter random: any number that is not negative.
     mutating func isTime(now: Int, members: Int, lifetime: Int, random: Int) -> Bool {
-        let spread = min(members / Limits.perSecond, lifetime / 8, Limits.retry)
+        let longest = min(lifetime / 8, Limits.retry)
+        let spread = min(members / Limits.perSecond, longest)
         // The clock may have been set back.
-        let next = min(nextAttempt ?? now + random % (spread + 1), now + Limits.retry)
+        let next = min(nextAttempt ?? now + random % (spread + 1), now + max(1, longest))
         nextAttempt = next
         return next <= now
     }

@@ -115,9 +115,9 @@ package final class ControllerSet: ControllerContext {
     }
 
     /// An authenticated peer has accepted this host's certificate, or has refused it as revoked.
-    package func peerAnswered(from address: Address, key: PublicKeyID, isRefusal: Bool, now: Instant) {
+    package func peerAnswered(_ member: ActorID? = nil, from address: Address, key: PublicKeyID, isRefusal: Bool, now: Instant) {
         self.now = now
-        if hasStarted { denials?.peerAnswered(from: address, key: key, isRefusal: isRefusal, in: self) }
+        if hasStarted { denials?.peerAnswered(member, from: address, key: key, isRefusal: isRefusal, in: self) }
     }
 
     // MARK: Actions

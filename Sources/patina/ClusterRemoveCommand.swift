@@ -93,6 +93,11 @@ struct ClusterRemove: ParsableCommand {
         if answer["revoked_signer"] == .boolean(true) {
             lines.append("It was a signer, so its intermediate CA was revoked too. Check `patina ca status`.")
         }
+        for actor in (answer["namesakes"]?.array ?? []).compactMap(\.string) {
+            lines.append(
+                "An absent host with the same name and another key is still admitted. If it is an earlier installation, also run "
+                    + "`patina cluster remove \(actor)`.")
+        }
         return lines
     }
 

@@ -72,7 +72,8 @@ import Testing
         #expect(try store.changeClusterRecords([.delete(Self.kind, key: "0"), .put(Self.record("more"))]).version != nil)
     }
 
-    @Test("cluster records: no limit refuses or hides a revocation", arguments: ["revocation", "removal", "join-token-revocation", "token"])
+    @Test(
+        "cluster records: no limit refuses or hides a revocation", arguments: ["revocation", "removal", "join-token-revocation", "token"])
     func revocationBeyondLimits(name: String) throws {
         let store = try StoreHarness("records-beyond-\(name)").store(1, schema: Self.schema)
         let (kind, value) = (ClusterRecord.Kind(name), [UInt8](repeating: 7, count: ClusterRecord.valueByteLimit))

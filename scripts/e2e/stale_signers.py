@@ -34,6 +34,7 @@ def test_host_of_a_removed_signer(workspace: Workspace) -> None:
     birch = Host(workspace, "birch").join(ash)
     ash.add_signer(birch)
     birch.terminate()
+    ash.forget(birch)
     cedar = Host(workspace, "cedar").join(ash)
     cedar.wait_for_admissions(3)
     ash.kill()
@@ -63,3 +64,27 @@ def test_signer_with_a_new_key_and_address(workspace: Workspace) -> None:
     revoked = json.dumps(cedar.client().query("SELECT key FROM __patina_cluster WHERE kind = 'revocation'"))
     check(key in revoked, f"the first key {key} is not among {revoked}")
     wait_until(lambda: [each["host"] for each in ash.ca()["signers"]] == ["ash"], TIMEOUT, "birch is no signer", 0.2)
+
+
+@nightly
+def test_reinstalled_signer(workspace: Workspace) -> None:
+    """With a new database too, its removal revokes the intermediate CA, and names the earlier installation, whose key stays valid."""
+    ash = Host(workspace, "ash").create_cluster()
+    birch = Host(workspace, "birch").join(ash)
+    ash.add_signer(birch)
+    ash.wait_for_admissions(2)
+
+    def signer() -> str | None:
+        return next((each["actor"] for each in ash.ca()["signers"] if each["host"] == "birch" and each["state"] == "alive"), None)
+
+    earlier, address, backup = wait_until(signer, TIMEOUT, "birch is a signer"), birch.address, back_up(workspace, birch)
+    birch.terminate()
+    birch.cli("restore", backup)
+    (birch.gossip_port,) = free_ports(1)
+    birch.edit(address, birch.address)
+    birch.init("renew", pasted=ash.cli("init", "invite", birch.address).stdout)
+    check_replication(ash, birch.start())
+    later = wait_until(signer, TIMEOUT, "birch is found as a signer", 0.2)
+    birch.kill()
+    result = json.loads(ash.output("cluster", "remove", later, "--force", "--json"))
+    check_equal((result["revoked_signer"], result["namesakes"]), (True, [earlier]), "the revoked signer and the namesakes")

@@ -58,7 +58,7 @@ extension AdminService {
             ("address", .maybe(plan.host?.address?.description)), ("already_removed", .boolean(plan.host?.removal != nil)),
             ("mutual_tls", .boolean(status.register.usesMutualTLS)), ("revoked", .keys(plan.revoked)), ("not_revoked", .array(spared)),
             ("keys_advertised", .boolean(!advertisedNone)), ("revoked_signer", .boolean(decision.revokesSigner)),
-            ("lost_versions", .unsigned(lost.count)),
+            ("lost_versions", .unsigned(lost.count)), ("namesakes", .array(plan.namesakes.map { .string("\($0)") })),
             ("missing_versions", .unsigned(missing.subtracting(lost).count)),
         ]
         return change.document(fields)

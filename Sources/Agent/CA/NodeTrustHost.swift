@@ -13,7 +13,7 @@ package protocol EnrollmentNode: NodeAccess {
     func hasSyncedWithPeers() async -> Bool
     func apply(_ managed: ManagedCredentials) throws(QUICError)
     func serveEnrollment(_ handler: EnrollmentHandler?) async
-    func noteRefusal(from address: Address, key: PublicKeyID) async
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async
     func enroll(_ request: [UInt8], at address: Address, timeout: Duration) async throws(EnrollmentError) -> EnrollmentResponse
 }
 
@@ -57,7 +57,9 @@ struct NodeTrustHost: TrustHost, LocalEnvironment {
     func hasSyncedWithPeers() async -> Bool { await node.hasSyncedWithPeers() }
     func members() async -> [Member] { await node.snapshot(including: .members)?.members ?? [] }
     func register() async -> HostRegister? { await node.snapshot(including: .register)?.register }
-    func noteRefusal(from address: Address, key: PublicKeyID) async { await node.noteRefusal(from: address, key: key) }
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async {
+        await node.noteRefusal(by: member, from: address, key: key)
+    }
 
     func directory() async -> HostDirectory? {
         await node.snapshot(including: [.hosts, .register]).map { HostDirectory(hosts: $0.hosts, register: $0.register) }

@@ -28,13 +28,15 @@ final class DenialController: Controller {
     }
 
     /// Only a known member is believed, because another cluster may have the same CA.
-    func peerAnswered(from address: Address, key: PublicKeyID, isRefusal: Bool, in context: any ControllerContext) {
+    ///
+    /// - Parameter member: the holder of the key according to the admission register, which also has hosts that this one never met.
+    func peerAnswered(_ member: ActorID?, from address: Address, key: PublicKeyID, isRefusal: Bool, in context: any ControllerContext) {
         guard isRefusal || !reports.refusals.isEmpty else { return }
         let before = reports
         let holders = context.knownHosts.sortedHosts.filter { !$0.isLeftBehind && $0.keysInUse.contains(key) }
         // Hosts may share a key, and a host with a new database has had several actor IDs.
         func rank(_ host: RememberedHost) -> (Int, Int64) { (host.record.address == address ? 1 : 0, host.metAt) }
-        let actor = holders.max { rank($0) < rank($1) }?.record.actor
+        let actor = holders.max { rank($0) < rank($1) }?.record.actor ?? member
         if !isRefusal {
             reports.accepted(by: actor, key: key)
         } else if let actor {

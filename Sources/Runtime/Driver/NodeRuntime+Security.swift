@@ -20,8 +20,10 @@ extension NodeRuntime {
     package func revokedBy() async -> [Address] { await ask { $0.endpoint?.trust.revokedBy ?? [] } ?? [] }
 
     /// An authenticated member has said on the enrollment channel that this host's key is revoked.
-    package func noteRefusal(from address: Address, key: PublicKeyID) async {
-        await ask { driver -> Void in driver.endpoint?.trust.peerAnswered?(address, key, true) }
+    package func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async {
+        await ask { driver -> Void in
+            driver.withHost { $0.controllers?.peerAnswered(member, from: address, key: key, isRefusal: true, now: .now) }
+        }
     }
 
     /// Sets the handler of enrollment requests. Without one, clients get `EnrollmentError.notServed`.

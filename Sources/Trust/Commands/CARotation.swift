@@ -115,7 +115,7 @@ package struct CARotation: Sendable {
             throw CAError(
                 "\(files.keyFile) does not hold the root key, and this host is not a signer: run this on a signer, or pass --ca-key")
         }
-        if pending == nil, !isForced { try checkClock(status) }
+        if pending == nil { try checkClock(status) }
         let root = try pending ?? crypto.makeRoot(generation: (roots.map(\.generation).max() ?? 0) + 1, now: machine.unixTime)
         if pending == nil { try files.savePending(root) }
         let host = status["host"]?.string ?? ""
@@ -131,8 +131,9 @@ package struct CARotation: Sendable {
     /// A host that is far ahead loses its peers, and would complete a rotation alone, to a root that is not valid yet.
     private func checkClock(_ status: JSONValue) throws {
         guard let jump = status["clock_jump_secs"]?.integer, jump > crypto.clockTolerance else { return }
-        throw CAError(
-            "this host's clock has jumped \(jump / 60) minutes ahead since the agent started: correct it, or pass --force if it is right")
+        let fact = "this host's clock has jumped \(jump / 60) minutes ahead since the agent started"
+        guard isForced else { throw CAError("\(fact): correct it, or pass --force if it is right") }
+        report("warning: \(fact)")
     }
 
     private func isOvertaken(_ root: CAKey, _ status: JSONValue) -> Bool {

@@ -39,7 +39,8 @@ package struct RemovalDecision {
         of host: RemovalPlan.Candidate?, _ ca: CertificateService?, _ admissions: CertificateService.Admissions?
     ) -> (changes: [ClusterRecordChange], objection: String?) {
         guard let ca, let admissions, let host, let address = host.address else { return ([], nil) }
-        let removed = KnownHost(actor: host.actor, address: address, name: host.name, keys: host.keys, isPresent: host.isPresent)
+        var removed = KnownHost(actor: host.actor, address: address, name: host.name, keys: host.keys, isPresent: host.isPresent)
+        removed.provenSigners = admissions.members.first { $0.actor == host.actor }?.provenSigners ?? []
         let grants = admissions.members.grants(of: removed, among: ca.view.ca.signers(ca.revocations, now: admissions.now).map(\.grant))
         return ca.revocations(of: grants, name: host.label, removing: host.actor, admissions)
     }

@@ -97,6 +97,8 @@ package struct RemovalPlan {
     package private(set) var revoked: [PublicKeyID] = []
     /// The keys that stay valid, each with the other hosts that use it.
     package private(set) var spared: [(key: PublicKeyID, users: [String])] = []
+    /// Absent hosts with the same name and another key, which stay admitted. Only the operator knows whether they were the same machine.
+    package private(set) var namesakes: [ActorID] = []
 
     /// - Parameter admitted: the admission register, which also has hosts that this node never met.
     init(_ request: Request, cluster: Cluster, admitted: [Admission] = []) throws(Refusal) {
@@ -120,6 +122,9 @@ package struct RemovalPlan {
             let users = candidates.filter { $0.isHarmed(byRevoking: key, of: host, isExplicit: request.keys.contains(key)) }.map(\.label)
             if users.isEmpty { revoked.append(key) } else { spared.append((key, Array(users.prefix(Self.listedLimit)))) }
         }
+        let accounted = seen.union(candidates.filter(\.isPresent).flatMap(\.keysInUse))
+        let others = admitted.filter { $0.name == host?.name && !$0.keys.allSatisfy(accounted.contains) }
+        namesakes = others.compactMap { $0.member?.actor }.suffix(Self.listedLimit)
     }
 
     private static func candidates(_ cluster: Cluster, _ admitted: [Admission]) -> [Candidate] {

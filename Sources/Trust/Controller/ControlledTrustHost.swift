@@ -80,7 +80,9 @@ final class ControlledTrustHost: ControlledMachine, TrustHost, @unchecked Sendab
         return register
     }
 
-    func noteRefusal(from address: Address, key: PublicKeyID) { if context != nil { driver?.noteRefusal(from: address, key: key) } }
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) {
+        if context != nil { driver?.noteRefusal(by: member, from: address, key: key) }
+    }
 
     // MARK: Cluster records
 

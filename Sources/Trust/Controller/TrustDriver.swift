@@ -34,5 +34,5 @@ package protocol TrustDriver: EnrollmentDriver {
     /// The database's records in the order of their keys, together with the denials that it lacks.
     func clusterRecords(of kind: ClusterRecord.Kind) throws(StoreError) -> [ClusterRecord]
     /// Passes a refusal to `ControllerSet.peerAnswered`.
-    func noteRefusal(from address: Address, key: PublicKeyID)
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID)
 }

@@ -32,7 +32,7 @@ package protocol TrustHost: TrustEnvironment {
     func directory() async -> HostDirectory?
     func register() async -> HostRegister?
     /// A member has refused this host's certificate as revoked.
-    func noteRefusal(from address: Address, key: PublicKeyID) async
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async
 
     // MARK: Cluster records
 

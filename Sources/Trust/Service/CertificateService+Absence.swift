@@ -118,7 +118,9 @@ extension CertificateService {
         if isRevoked {
             let key = response.key
             let hosts = try await admissions().hosts
-            if let member = hosts.first(where: { $0.keys.contains(key) }) { await node.noteRefusal(from: member.address, key: key) }
+            if let member = hosts.first(where: { $0.keys.contains(key) }) {
+                await node.noteRefusal(by: member.actor, from: member.address, key: key)
+            }
             throw CAError("the certificate is revoked")
         }
         let vouchers = trial.learned.filter { !known.learned.contains($0) }.flatMap(\.signers)

@@ -70,8 +70,14 @@ extension CertificateService {
         let initialKeys = state.withLock { $0.admissions.initialKeys }
         guard !initialKeys.isEmpty, await !node.hasSyncedWithPeers() else { return [] }
         let current = try await admissions()
-        let others = initialKeys.subtracting(current.members.first { $0.actor == node.actor }?.keys ?? [])
-        return current.register.entries.filter { !$0.isEphemeral && $0.keys.contains(where: others.contains) }.map(\.label)
+        let own = current.members.first { $0.actor == node.actor }
+        let others = initialKeys.subtracting(own?.keys ?? [])
+        return current.register.entries.compactMap { entry -> String? in
+            // An entry with this host's address is an earlier installation of it.
+            guard let member = entry.member, member.address != own?.address, !entry.isEphemeral, entry.keys.contains(where: others.contains)
+            else { return nil }
+            return "\(entry.label) with the actor ID \(member.actor)"
+        }
     }
 
     /// Blocks until the key is stored, because the signer may crash before the new host has met any member.

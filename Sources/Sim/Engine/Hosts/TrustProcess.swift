@@ -86,8 +86,8 @@ final class TrustProcess: TrustDriver {
         return true
     }
 
-    func noteRefusal(from address: Address, key: PublicKeyID) {
-        host.process?.core.controllers?.peerAnswered(from: address, key: key, isRefusal: true, now: now)
+    func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) {
+        host.process?.core.controllers?.peerAnswered(member, from: address, key: key, isRefusal: true, now: now)
     }
 
     var now: Instant { client.now }

@@ -86,5 +86,5 @@ def test_reinstalled_signer(workspace: Workspace) -> None:
     check_replication(ash, birch.start())
     later = wait_until(signer, TIMEOUT, "birch is found as a signer", 0.2)
     birch.kill()
-    result = json.loads(ash.output("cluster", "remove", later, "--force", "--json"))
+    result = json.loads(ash.cli("cluster", "remove", later, "--force", "--json").stdout)
     check_equal((result["revoked_signer"], result["namesakes"]), (True, [earlier]), "the revoked signer and the namesakes")

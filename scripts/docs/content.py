@@ -7,6 +7,7 @@ import tomllib
 
 PATTERNS = [
     "README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "docs/**/*.md", "docs/images/*.png", "clients/*/README.md",
+    "Sources/*/*.md", "Tests/README.md", "packaging/README.md",
     "results/*.md", "results/*.svg", "scenarios/**/*.toml", "topologies/*.toml",
     "packaging/kubernetes/*.yaml", "packaging/slurm/*.sh", "packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json",
 ]

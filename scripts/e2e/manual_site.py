@@ -35,8 +35,9 @@ def built_site(workspace: Workspace) -> pathlib.Path:
 def test_navigation_and_redirects(workspace: Workspace) -> None:
     """Every page is in the navigation, and every redirect leads to a page and hides none."""
     root = workspace.directory
-    for folder in ("docs", "results", "scripts/docs"):
-        shutil.copytree(workspace.root / folder, root / folder)
+    for path in [*content.files(workspace.root), "scripts/docs/redirects.toml"]:
+        (root / path).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copyfile(workspace.root / path, root / path)
     sections = {title: entries for section in content.navigation(root) for title, entries in section.items()}
     check_equal(sections["Getting started"][0], {"Quick start": "docs/getting-started/quickstart.md"}, "the first page")
     old, new = min(content.redirects(root).items())
@@ -52,7 +53,7 @@ def test_named_paths(workspace: Workspace) -> None:
     """The site, which the packages ship, has every page and scenario that a message or a guide names."""
     texts = [file.read_text() for pattern in ("Sources/**/*.swift", "docs/guides/*.md") for file in workspace.root.glob(pattern)]
     texts = [re.sub(r"(?m)^ *//.*", "", text) for text in texts]
-    named = {path for text in texts for path in re.findall(r"docs/[\w/-]+\.md|scenarios/[\w/-]+\.toml", text)}
+    named = {path for text in texts for path in re.findall(r"(?:docs|Sources)/[\w/-]+\.md|scenarios/[\w/-]+\.toml", text)}
     check(named, "no path was found")
     check_equal(named - set(content.files(workspace.root)), set(), "paths that are not shipped")
 

@@ -51,7 +51,7 @@ def documentation(dist: pathlib.Path, work: pathlib.Path) -> None:
     run(["dpkg-deb", "--extract", min(dist.glob("patina_*.deb")), work])
     run(["tar", "-xzf", dist / "patina-manual.tar.gz", "-C", work])
     patina = work / "usr/bin/patina"
-    named = sorted({path.decode() for path in re.findall(rb"docs/[\w/-]+\.md", patina.read_bytes())})
+    named = sorted({path.decode() for path in re.findall(rb"(?:docs|Sources)/[\w/-]+\.md", patina.read_bytes())})
     check(named, "the executable names no page")
     for folder in (work / "usr/share/doc/patina", work / "patina-manual"):
         missing = [path for path in ["index.html", "assets/search-index.js", *named] if not (folder / path).is_file()]

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints what compression saves on rows of services and checks, and the processor time that it takes: the table of docs/internals/compression.md.
+# Prints what compression saves on rows of services and checks, and the processor time that it takes: the table of results/protocol.md.
 # The few files that are measured are compiled as one optimised module, so that the package needs no product for it.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -17,7 +17,7 @@ USUAL_CONFIGURATION = re.compile(r" \(default: /etc/\w+/config\.toml\)")
 FILES = {
     "/etc/patina/config.toml": "The configuration of patina.service. `patina --help` names the file that is read without --config.",
     "/etc/patina/schema": "Its tables, in files whose names end in .sql.",
-    "/usr/share/doc/patina": "The manual (index.html) and the example scenarios. Paths that start with docs/ or scenarios/ are in here.",
+    "/usr/share/doc/patina": "The manual (index.html) and the example scenarios. The pages and scenarios that messages name are here.",
     "/var/lib/patina": "The database of patina.service.",
 }
 

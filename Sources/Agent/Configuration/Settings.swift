@@ -108,7 +108,7 @@ public enum Settings {
         },
         Setting(
             "db.write_log", ours: true, "\"30d\"", fallback: "none",
-            "how long the [write log](../internals/authorization.md) `__patina_writes` records which token wrote what: an "
+            "how long the [write log](../internals/authorization.md#write-log) `__patina_writes` records which token wrote what: an "
                 + "integer followed by `s`, `m`, `h` or `d`"
         ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.period(key) },
         Setting(

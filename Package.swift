@@ -34,25 +34,30 @@ let package = Package(
         // The modules, in dependency order (ARCHITECTURE.md, section 1).
         // Core imports nothing, so it has to link the math library itself.
         .target(name: "PatinaCore", path: "Sources/Core", swiftSettings: strict, linkerSettings: [.linkedLibrary("m")]),
-        .target(name: "PatinaProtocol", dependencies: ["PatinaCore"], path: "Sources/Protocol", swiftSettings: strict),
+        .target(
+            name: "PatinaProtocol", dependencies: ["PatinaCore"], path: "Sources/Protocol",
+            exclude: ["event-log.md", "protocol-rules.md", "wire-format.md"], swiftSettings: strict),
         .target(name: "PatinaTOML", path: "Sources/TOML", swiftSettings: strict),
         .target(name: "PatinaRhai", path: "Sources/Rhai", swiftSettings: strict),
         .target(name: "PatinaJSON", dependencies: ["PatinaCore"], path: "Sources/JSON", swiftSettings: strict),
         .target(name: "PatinaHCL", dependencies: ["PatinaJSON"], path: "Sources/HCL", swiftSettings: strict),
         .target(name: "PatinaSQLite", dependencies: ["PatinaCore", "CSQLite"], path: "Sources/SQLite", swiftSettings: strict),
         .target(
-            name: "PatinaSchema", dependencies: ["PatinaCore", "PatinaSQLite", "CSQLite"], path: "Sources/Schema", swiftSettings: strict),
+            name: "PatinaSchema", dependencies: ["PatinaCore", "PatinaSQLite", "CSQLite"], path: "Sources/Schema",
+            exclude: ["schema-records.md"], swiftSettings: strict),
         .target(
             name: "PatinaStore", dependencies: ["PatinaCore", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "CSQLite"],
-            path: "Sources/Store",
+            path: "Sources/Store", exclude: ["cr-sqlite.md", "merge-rules.md", "schema-rules.md", "storage-format.md"],
             swiftSettings: strict),
         .target(name: "PatinaFeeds", dependencies: ["PatinaCore", "PatinaStore"], path: "Sources/Feeds", swiftSettings: strict),
-        .target(name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", swiftSettings: strict),
+        .target(
+            name: "PatinaHost", dependencies: ["PatinaProtocol", "PatinaStore"], path: "Sources/Host", exclude: ["host-state.md"],
+            swiftSettings: strict),
         .target(
             name: "PatinaTasks", dependencies: ["PatinaCore", "PatinaStore", "PatinaHost"], path: "Sources/Tasks", swiftSettings: strict),
         .target(
             name: "PatinaTrust", dependencies: ["PatinaProtocol", "PatinaTOML", "PatinaJSON", "PatinaStore", "PatinaHost", "PatinaTasks"],
-            path: "Sources/Trust", swiftSettings: strict),
+            path: "Sources/Trust", exclude: ["ca-protocol.md"], swiftSettings: strict),
         .target(
             name: "PatinaDiscovery",
             dependencies: ["PatinaCore", "PatinaProtocol", "PatinaJSON", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaTasks"],
@@ -99,7 +104,7 @@ let package = Package(
                 "CNgtcp2",
                 "CGnuTLS", "CZstd",
             ],
-            path: "Sources/Runtime", swiftSettings: strict),
+            path: "Sources/Runtime", exclude: ["compression.md", "threads.md", "transport.md"], swiftSettings: strict),
         .target(
             name: "PatinaWeb", dependencies: ["PatinaCore", "PatinaIO", "PatinaLogging", "CNghttp2", "CGnuTLS", "CLinux"],
             path: "Sources/Web", swiftSettings: strict),
@@ -162,7 +167,7 @@ let package = Package(
                 "PatinaHost", "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
                 "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "PatinaTrust", "CGnuTLS", "CLinux",
             ],
-            path: "Sources/Agent", swiftSettings: strict),
+            path: "Sources/Agent", exclude: ["admin-socket.md"], swiftSettings: strict),
         .target(
             name: "PatinaLive",
             dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent"],

@@ -31,7 +31,7 @@ struct DbCheck: ParsableCommand {
         abstract: "Check the integrity of a database file.",
         discussion: """
             The command checks SQLite's own structures, and that rows, clocks, tombstones, versions and the version high-water mark are \
-            consistent. docs/reference/storage-format.md lists the invariants. The command only reads, but no agent may have the file \
+            consistent. Sources/Store/storage-format.md lists the invariants. The command only reads, but no agent may have the file \
             open: stop the agent, or check a backup.
 
             Exit codes: 0 the database is sound; 1 it is not, and each violation is printed; 2 the file could not be checked.

@@ -10,7 +10,7 @@ struct DbSampleChanges: ParsableCommand {
         commandName: "sample-changes", abstract: "Export recent changes in wire format, to train a compression dictionary.",
         discussion: """
             The command writes one file ACTOR_VERSION_N.bin per chunk, for `zstd --train`. The files contain row data. The agent may be \
-            running. A cluster trains its own dictionaries unless you provide one: see docs/internals/compression.md.
+            running. A cluster trains its own dictionaries unless you provide one: see docs/guides/slow-links.md.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions

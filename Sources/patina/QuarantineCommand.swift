@@ -7,7 +7,7 @@ import PatinaJSON
 struct QuarantineCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "quarantine", abstract: "List or retry the versions and templates that crashed the agent.",
-        discussion: "These commands use the admin socket, so they must run on the agent's host. See docs/internals/quarantine.md.",
+        discussion: "These commands use the admin socket, so they must run on the agent's host. See docs/guides/quarantine.md.",
         subcommands: [QuarantineListCommand.self, QuarantineRetryCommand.self])
 }
 

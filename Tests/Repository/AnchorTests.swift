@@ -22,13 +22,13 @@ enum Anchors {
         return anchors
     }
 
-    /// Markdown links are relative to their document. In other files, a reference is a path that starts with `docs/`.
+    /// Markdown links are relative to their document. In other files, a reference is a path that starts with `docs/` or `Sources/`.
     static func check(_ file: RepositoryFile, anchors: [String: Set<String>]) -> [Violation] {
         let isDocument = file.path.hasSuffix(".md")
-        guard file.text[...].has(isDocument ? "](" : "docs/") else { return [] }
+        guard file.text[...].has(isDocument ? "](" : ".md") else { return [] }
         return file.lines.enumerated().flatMap { index, line -> [Violation] in
-            guard line.has(isDocument ? "#" : "docs/") else { return [] }
-            let pattern = isDocument ? /\]\(((?:[\w.\/-]+\.md)?)#([\w-]+)\)/ : /\b(docs\/[\w\/-]+\.md)#?([\w-]*)/
+            guard line.has(isDocument ? "#" : ".md") else { return [] }
+            let pattern = isDocument ? /\]\(((?:[\w.\/-]+\.md)?)#([\w-]+)\)/ : /\b((?:docs|Sources)\/[\w\/-]+\.md)#?([\w-]*)/
             return line.matches(of: pattern).compactMap { match in
                 let path = isDocument ? resolve(match.1, from: file.path) : String(match.1)
                 guard anchors[path].map({ !match.2.isEmpty && !$0.contains(String(match.2)) }) ?? true else { return nil }
@@ -66,5 +66,6 @@ enum Anchors {
         #expect(Anchors.check(document, anchors: anchors).map(\.line) == [2, 3])
         let source = RepositoryFile(path: "Sources/A/A.swift", text: "// docs/a/b.md, docs/a/b.md#keys\n// docs/a/b.md#no\n// docs/e.md\n")
         #expect(Anchors.check(source, anchors: anchors).map(\.line) == [2, 3])
+        #expect(Anchors.check(RepositoryFile(path: "Sources/A/A.swift", text: "// Sources/A/gone.md\n"), anchors: anchors).count == 1)
     }
 }

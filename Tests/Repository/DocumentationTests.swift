@@ -6,7 +6,8 @@ import Testing
 
 @Suite struct DocumentationTests {
     static let documents = ["README.md", "CONTRIBUTING.md", "ARCHITECTURE.md", "CHANGELOG.md"].compactMap(Tree.file)
-    static let everyDocument = documents + Tree.files(below: "docs", suffix: ".md") + Tree.files(below: "results", suffix: ".md")
+    static let pages = ["docs", "results", "Sources"].flatMap { Tree.files(below: $0, suffix: ".md") }
+    static let everyDocument = documents + pages + ["Tests/README.md", "packaging/README.md"].compactMap(Tree.file)
     static let makefile = Tree.file("Makefile")
     static let commandLine = CommandLineSources(
         Tree.files(below: "Sources/patina", suffix: ".swift") + ["Sources/CommandLine/CommonOptions.swift"].compactMap(Tree.file))

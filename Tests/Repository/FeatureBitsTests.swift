@@ -15,7 +15,7 @@ import Testing
     func distinct() throws {
         let files = Tree.files(below: "Sources", suffix: ".swift").filter { $0.text[...].has("MemberFeatures") }
         let declared = files.flatMap { Self.bits(in: $0.lines) }
-        let page = try #require(Tree.file("docs/reference/wire-format.md"))
+        let page = try #require(Tree.file("Sources/Protocol/wire-format.md"))
         let row = try #require(page.lines.first { $0.hasPrefix("| 3 features |") })
         let listed = row.dropFirst("| 3".count).split(separator: " ").compactMap { Int($0) }
         #expect(Set(declared).count == declared.count)

@@ -64,7 +64,7 @@ enum FileShape {
     @Test("repository: nothing is left unfinished or switched off")
     func looseEnds() {
         let scripts = Tree.files(below: "scripts", suffix: ".py") + Tree.files(below: "scripts", suffix: ".sh")
-        let documents = Tree.files(below: "docs", suffix: ".md") + ["README.md", "ARCHITECTURE.md", "Makefile"].compactMap(Tree.file)
+        let documents = DocumentationTests.everyDocument + ["Makefile"].compactMap(Tree.file)
         #expect((Self.swift + scripts + documents).flatMap(FileShape.checkLooseEnds) == [])
     }
 

@@ -83,7 +83,7 @@ def test_row(workspace: Workspace) -> None:
     [entry] = victim.quarantined()
     found = (uuid.UUID(entry["actor"]).hex, entry["version"], entry["cause"])
     check_equal(found, (answer["actor_id"], answer["version"], "SIGSEGV"), "the entry")
-    manual = (workspace.root / "docs/internals/quarantine.md").read_text()
+    manual = (workspace.root / "docs/guides/quarantine.md").read_text()
     query = manual.split("```sql\n")[1].split("\n")[0].replace("ACTOR", entry["actor"]).replace("VERSION", str(entry["version"]))
     check(any(row[0] == "rows" and row[3] == "POISON" for row in source.client().query(query)), "the manual's query finds the row")
     check(f"patina quarantine retry {entry['id']}" in entry["problem"], entry["problem"])

@@ -136,7 +136,7 @@ extension StatusMetric {
     }
     static let rawBytes = StatusMetric(
         "compression.raw_bytes", .counter, .bytes,
-        "broadcast and sync traffic before compression; 0 unless this node [compresses](../internals/compression.md)"
+        "broadcast and sync traffic before compression; 0 unless this node [compresses](../guides/slow-links.md#compression)"
     ) { .unsigned($0.compression.rawBytes) }
     static let sentBytes = StatusMetric(
         "compression.sent_bytes", .counter, .bytes, "broadcast and sync traffic after compression, including dictionaries"

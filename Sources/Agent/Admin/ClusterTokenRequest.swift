@@ -80,7 +80,7 @@ final class ClusterTokenEditor: Sendable {
     /// - Parameter tokens: nil if this host requires no token.
     func answer(_ content: JSONValue, at node: any NodeAccess, tokens: TokenRegistry?) async -> [AdminResponse] {
         guard let request = ClusterTokenRequest(content) else {
-            return [.failure("the content of \(ClusterTokenRequest.tag) is invalid: see docs/reference/admin-socket.md", code: .badRequest)]
+            return [.failure("the content of \(ClusterTokenRequest.tag) is invalid: see Sources/Agent/admin-socket.md", code: .badRequest)]
         }
         do {
             // A token protects nothing on a host that does not require one, so every answer names those hosts.

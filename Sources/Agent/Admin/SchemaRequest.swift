@@ -71,7 +71,7 @@ package enum SchemaRequest: Sendable {
 
     static func answer(_ content: JSONValue, at node: any NodeAccess & SchemaAccess) async -> [AdminResponse] {
         guard let request = SchemaRequest(content) else {
-            return [.failure("the content of \(tag) is invalid: see docs/reference/admin-socket.md", code: .badRequest)]
+            return [.failure("the content of \(tag) is invalid: see Sources/Agent/admin-socket.md", code: .badRequest)]
         }
         do throws(StoreError) {
             return [.json(try await request.document(node)), .success]

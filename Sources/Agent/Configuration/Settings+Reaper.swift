@@ -4,7 +4,7 @@ extension Settings {
     static let reaper: [Setting] = [
         Setting(
             "reaper.tables", "{ sessions = { retention = \"7d\", match_filter = \"id LIKE 'tmp-%'\" } }", fallback: "none",
-            "the tables whose [tombstones](../internals/tombstones.md) are garbage-collected; must be the same on all nodes. "
+            "the tables whose [tombstones](../internals/merging.md#tombstones) are garbage-collected; must be the same on all nodes. "
                 + "`retention` is the minimum age, as a number with `s`, `m`, `h`, `d`, `w` or `y`; no node may be partitioned for "
                 + "more than half of it. `match_filter` is an SQL condition on the primary key; tombstones of other keys are kept "
                 + "forever"

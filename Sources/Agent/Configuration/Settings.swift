@@ -98,7 +98,7 @@ public enum Settings {
         },
         Setting(
             "db.subscriptions_path", "\"/var/lib/patina/subscriptions\"", fallback: "next to the database",
-            "the directory for the change log of [subscriptions](../internals/subscriptions.md)"
+            "the directory for the change log of [subscriptions](../internals/runtime.md#subscriptions)"
         ) { (reader, key, new) throws(ConfigurationError) in new.database.subscriptionsPath = try reader.string(key) },
         Setting(
             "db.change_history_mb", ours: true, "64",
@@ -108,12 +108,12 @@ public enum Settings {
         },
         Setting(
             "db.write_log", ours: true, "\"30d\"", fallback: "none",
-            "how long the [write log](../internals/authorization.md#write-log) `__patina_writes` records which token wrote what: an "
+            "how long the [write log](token-rights.md#write-log) `__patina_writes` records which token wrote what: an "
                 + "integer followed by `s`, `m`, `h` or `d`"
         ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.period(key) },
         Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
-            "the age at which [tombstones](../internals/tombstones.md) are garbage-collected: at least 3600, and the same on "
+            "the age at which [tombstones](../internals/merging.md#tombstones) are garbage-collected: at least 3600, and the same on "
                 + "all nodes. No node may be partitioned for more than half of it. Without it, tombstones are kept forever. It does "
                 + "not apply to `reaper.tables`"
         ) { (reader, key, new) throws(ConfigurationError) in
@@ -260,7 +260,7 @@ public enum Settings {
         },
         Setting(
             "gossip.idle_connections", ours: true, "2048",
-            "how many idle [connections](../internals/quic.md) to keep, in addition to those of broadcast, 0 to 40000"
+            "how many idle [connections](../../Sources/Runtime/transport.md) to keep, in addition to those of broadcast, 0 to 40000"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let count = try reader.integer(key, in: 0...40_000) { new.gossip.idleConnections = Int(count) }
         },
@@ -277,7 +277,7 @@ public enum Settings {
         Setting(
             "gossip.copy_above_mb", ours: true, "8",
             "a node that has fetched this much to catch up, and still lacks as much again, may switch to a [snapshot "
-                + "transfer](../internals/snapshot-transfer.md). `0` disables both sending and receiving snapshots"
+                + "transfer](../internals/anti-entropy.md#snapshot-transfer). `0` disables both sending and receiving snapshots"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let size = try reader.integer(key, in: 0...1_048_576) { new.gossip.copyBytes = Int(size) << 20 }
         },

@@ -27,7 +27,7 @@ extension PrometheusMetric {
             count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_quarantined", .gauge,
-            "versions, rows and templates that are [quarantined](../internals/quarantine.md) because they crashed the agent",
+            "versions, rows and templates that are [quarantined](quarantine.md) because they crashed the agent",
             count: { UInt64($0.status.quarantined) }),
         PrometheusMetric(
             "patina_refused_certificates_total", .counter, by: ["reason"],
@@ -38,7 +38,8 @@ extension PrometheusMetric {
         },
         PrometheusMetric(
             "patina_enrollment_requests_total", .counter, by: ["outcome"],
-            "requests on the [enrollment channel](../internals/quic.md#enrollment): `answered`, or `refused` before they were read"
+            "requests on the [enrollment channel](../../Sources/Runtime/transport.md#enrollment): `answered`, or `refused` "
+                + "before they were read"
         ) { facts in
             let counters = facts.status.transport
             return [Series("answered", is: counters.enrollmentsServed), Series("refused", is: counters.enrollmentsRefused)]

@@ -306,7 +306,7 @@ import Testing
 
     private static let document: [String: [UInt8]] = {
         let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent().appending(path: "../../..")
-        guard let text = try? String(contentsOf: root.appending(path: "docs/reference/event-log.md"), encoding: .utf8) else { return [:] }
+        guard let text = try? String(contentsOf: root.appending(path: "Sources/Protocol/event-log.md"), encoding: .utf8) else { return [:] }
         return WireFormatTests.blocks(text)
     }()
 

@@ -52,7 +52,7 @@ import Testing
         #expect(packet.encoded.count - packet.claims.map(\.encodedSize).reduce(0, +) <= MembershipPacket.headBytes)
     }
 
-    @Test("packets: the example of docs/reference/wire-format.md")
+    @Test("packets: the example of Sources/Protocol/wire-format.md")
     func example() {
         let packet = MembershipPacket(
             sender: MemberRecord(

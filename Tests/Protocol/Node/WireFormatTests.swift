@@ -27,7 +27,8 @@ import Testing
 
     static let document: [String: [UInt8]] = {
         let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent().appending(path: "../../..")
-        guard let text = try? String(contentsOf: root.appending(path: "docs/reference/wire-format.md"), encoding: .utf8) else { return [:] }
+        let page = root.appending(path: "Sources/Protocol/wire-format.md")
+        guard let text = try? String(contentsOf: page, encoding: .utf8) else { return [:] }
         return blocks(text)
     }()
 
@@ -160,7 +161,7 @@ import Testing
 
     @Test("wire format: every example of the document is what the code writes", arguments: written.keys.sorted())
     func examples(name: String) throws {
-        let example = try #require(Self.document[name], "docs/reference/wire-format.md has no example \(name)")
+        let example = try #require(Self.document[name], "Sources/Protocol/wire-format.md has no example \(name)")
         #expect(hexadecimalString(example) == hexadecimalString(Self.written[name] ?? []))
     }
 

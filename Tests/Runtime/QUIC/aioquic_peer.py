@@ -4,7 +4,8 @@
     aioquic_peer.py server CERTIFICATE KEY [--retry]        prints "listening PORT" and echoes until it is killed
     aioquic_peer.py wrong-alpn HOST PORT                    must be refused: prints "refused <code>"
 
-Streams as in docs/internals/quic.md: the first byte is 1 for a one-way stream of messages, each after its length, and 2 for a session.
+Streams as in Sources/Runtime/transport.md: the first byte is 1 for a one-way stream of messages, each after its length, and 2 for a
+session.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Talks to an agent's admin socket (docs/reference/admin-socket.md), which never needs a token."""
+"""Talks to an agent's admin socket (Sources/Agent/admin-socket.md), which never needs a token."""
 
 import json
 import os

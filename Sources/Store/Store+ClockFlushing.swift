@@ -2,7 +2,7 @@ import PatinaCore
 
 /// Flushes row clocks from the `ClockOverlay` to the clock tables.
 extension Store {
-    /// Flushes the clocks of recent local versions to the clock tables (`docs/reference/storage-format.md`). This also happens
+    /// Flushes the clocks of recent local versions to the clock tables (`Sources/Store/storage-format.md`). This also happens
     /// automatically, but maintenance can do it while the writer is idle.
     public func foldClocks() throws(StoreError) {
         try checkUsable()

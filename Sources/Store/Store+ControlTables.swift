@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Writes the control tables, and gives access to the cluster records (`docs/internals/cluster-records.md`).
+/// Writes the control tables, and gives access to the cluster records (`docs/internals/merging.md`).
 extension Store {
     /// The records of one kind, in the order of their keys.
     package func clusterRecords(of kind: ClusterRecord.Kind) throws(StoreError) -> [ClusterRecord] {

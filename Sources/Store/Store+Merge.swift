@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Merges remote versions. Versions that arrive without their overwritten cells (reduced or empty versions) are correct only together with
-/// the versions that overwrote them (`docs/internals/merging.md`).
+/// the versions that overwrote them (`docs/internals/anti-entropy.md`).
 extension Store {
     /// Merges or buffers chunks from peers, and records empty versions. If a version that is not applied may have overwritten a part of
     /// them, only the harmless chunks are stored. The rest is *withheld*: it is neither stored nor reported as refused.

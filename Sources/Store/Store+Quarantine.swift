@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The store's part of the defence against rows that crash the process (`docs/internals/quarantine.md`).
+/// The store's part of the defence against rows that crash the process (`docs/guides/quarantine.md`).
 extension Store {
     /// From now on, the store records its current merge or schema work in `note`, which has four words and must outlive the store.
     ///

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The shared schema (`docs/internals/schema-changes.md`).
+/// The shared schema (`Sources/Store/schema-rules.md`).
 extension Store {
     /// True once this database follows a shared schema, or has the record that makes the cluster's schema shared. `applySchema` then only
     /// reports differences.

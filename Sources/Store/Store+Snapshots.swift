@@ -9,7 +9,7 @@ struct SnapshotTransfers {
     var source: SnapshotExporter?
 }
 
-/// Snapshot transfer (`docs/internals/snapshot-transfer.md`).
+/// Snapshot transfer (`docs/internals/anti-entropy.md`).
 ///
 /// A snapshot consists of rows and clocks rather than pages. They are written into the local tables, with local ids, in ordinary
 /// transactions. The local schema and identity therefore stay, and no SQL from the sender is executed.

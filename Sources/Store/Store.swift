@@ -5,7 +5,7 @@ import PatinaCore
 ///
 /// Local transactions are captured and become versions. Remote versions are merged row by row. The version ledger is updated in the same
 /// transactions. `Store` provides the API and owns the transactions; components that do not know it do the work
-/// (`docs/internals/store.md`). `docs/internals/merging.md` describes the model.
+/// (`docs/internals/storage.md`). `docs/internals/merging.md` describes the model.
 ///
 /// It is not `Sendable`: one thread owns it. Only `interrupter` may be used from other threads.
 public final class Store: TransactionOwner {

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// What an engine uses of a store for migrations: the lease, and the unseen writes (`docs/internals/migrations.md`).
+/// What an engine uses of a store for migrations: the lease, and the unseen writes (`docs/internals/schema.md`).
 package struct StoreMigrations {
     let store: Store
 

@@ -3,7 +3,7 @@ import Testing
 
 @testable import PatinaStore
 
-/// Goal: each table forgets by its own rule, with the safety of `docs/internals/tombstones.md`, and all else merges as if nothing were ever
+/// Goal: each table forgets by its own rule, with the safety of `docs/internals/merging.md`, and all else merges as if nothing were ever
 /// forgotten. Method: several stores in memory, and a wall clock that the test sets.
 @Suite("Rules for tombstones")
 struct TombstoneRuleTests {

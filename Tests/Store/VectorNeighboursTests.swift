@@ -4,7 +4,7 @@ import Testing
 @testable import PatinaStore
 
 /// Local statements beside those of the recorded cases: what cr-sqlite's triggers would do, worked out by hand from its rules
-/// (`docs/internals/merging.md`). Each case lists every clock that is left.
+/// (`Sources/Store/merge-rules.md`). Each case lists every clock that is left.
 @Suite("VectorNeighbours")
 struct VectorNeighboursTests {
     struct Case: Sendable, CustomTestStringConvertible {

@@ -9,7 +9,7 @@ struct UnsupportedCase: Error, CustomStringConvertible {
 }
 
 /// Replays one recorded case on a store, and says in what the outcome differs. The rules by which we differ on purpose are here, each as
-/// narrow as it can be; the reasons are in `docs/reference/cr-sqlite.md`.
+/// narrow as it can be; the reasons are in `Sources/Store/cr-sqlite.md`.
 struct VectorReplay {
     /// A rule by which we differ on purpose.
     enum Deviation: String, CaseIterable {

@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
-/// Reads and changes the cluster records (`docs/internals/cluster-records.md`). No rights are checked here.
+/// Reads and changes the cluster records (`docs/internals/merging.md`). No rights are checked here.
 package protocol ClusterRecordAccess: Sendable {
     /// The records of one kind, in the order of their keys.
     func clusterRecords(of kind: ClusterRecord.Kind) async throws(StoreError) -> [ClusterRecord]

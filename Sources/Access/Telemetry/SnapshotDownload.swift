@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// The progress of a snapshot transfer that this node is receiving (`docs/internals/snapshot-transfer.md`).
+/// The progress of a snapshot transfer that this node is receiving (`docs/internals/anti-entropy.md`).
 package struct SnapshotDownload: Hashable, Sendable {
     package let sender: Address
     /// The size of the sender's database. Indexes are not transferred, so the snapshot is usually smaller; its size is not known in

@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// An admin command for work that is quarantined because it crashed the agent (`docs/internals/quarantine.md`).
+/// An admin command for work that is quarantined because it crashed the agent (`docs/guides/quarantine.md`).
 public enum AdminQuarantineCommand: Hashable, Sendable {
     case list
     /// Retries the entry with this id, or all entries.

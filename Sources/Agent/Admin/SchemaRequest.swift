@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The admin command `"Schema"`, which inspects and changes the schema (`docs/reference/admin-socket.md`).
+/// The admin command `"Schema"`, which inspects and changes the schema (`Sources/Agent/admin-socket.md`).
 package enum SchemaRequest: Sendable {
     case show
     case status(findsViolations: Bool)

@@ -264,7 +264,7 @@ public struct AgentConfiguration: Sendable {
         public init() {}
     }
 
-    /// `--record`: records the node's events and effects; see docs/reference/event-log.md.
+    /// `--record`: records the node's events and effects; see Sources/Protocol/event-log.md.
     public struct Recording: Hashable, Sendable {
         public var directory: String
         /// The program and its version, for readers of the event log.

@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaRuntime
 import PatinaTrust
 
-/// Implements `patina init join` with a token on a host that is already set up (`docs/internals/joining.md`).
+/// Implements `patina init join` with a token on a host that is already set up (`Sources/Trust/ca-protocol.md`).
 extension HostSetup {
     /// Changes nothing if a member accepts the host, whatever has become of the token. Otherwise gets a new certificate and roots.
     func rejoin(_ host: HostCredentials, _ order: TokenJoin) async throws -> Outcome {

@@ -6,7 +6,7 @@ public struct MalformedInput: Error, Hashable, Sendable, CustomStringConvertible
     public var description: String { reason }
 }
 
-/// Decodes the primitive encodings of `docs/reference/wire-format.md`. It never reads past the end and never traps on any input.
+/// Decodes the primitive encodings of `Sources/Protocol/wire-format.md`. It never reads past the end and never traps on any input.
 public struct ByteReader: Sendable {
     @usableFromInline let bytes: ArraySlice<UInt8>
     @usableFromInline var position: Int

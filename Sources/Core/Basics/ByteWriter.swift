@@ -1,4 +1,4 @@
-/// Appends the primitive encodings of `docs/reference/wire-format.md` to a byte array.
+/// Appends the primitive encodings of `Sources/Protocol/wire-format.md` to a byte array.
 public struct ByteWriter: Sendable {
     @usableFromInline var storage: [UInt8]
 

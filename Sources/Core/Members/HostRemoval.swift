@@ -1,5 +1,5 @@
 /// An operator's decision that a member is gone. It is stored as a `ClusterRecord`, so it reaches every node, including those that are cut
-/// off or join later (`docs/internals/removal.md`).
+/// off or join later (`docs/internals/membership.md`).
 package struct HostRemoval: Hashable, Sendable {
     /// The maximum number of keys in one removal, and in a member's attributes.
     package static let keyLimit = 2

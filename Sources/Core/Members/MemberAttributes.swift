@@ -1,7 +1,7 @@
 /// The metadata that a member advertises: its host name, its region, its features, and whatever newer releases add.
 ///
 /// The fields are numbered and are stored in their wire encoding. A node forwards unknown fields unchanged, so a new field needs no new
-/// wire version (`docs/reference/wire-format.md`). Empty attributes mean that nothing is known.
+/// wire version (`Sources/Protocol/wire-format.md`). Empty attributes mean that nothing is known.
 public struct MemberAttributes: Hashable, Sendable {
     /// The maximum size of all fields together. This is part of the wire format: every node ignores longer attributes.
     public static let byteLimit = 256

@@ -1,5 +1,5 @@
 /// The optional protocol features that a member supports. Two members use a feature only if both advertise it
-/// (`docs/reference/wire-format.md`, "Attributes").
+/// (`Sources/Protocol/wire-format.md`, "Attributes").
 public struct MemberFeatures: OptionSet, Hashable, Sendable {
     public let rawValue: UInt64
 

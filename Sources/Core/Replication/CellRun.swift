@@ -15,7 +15,7 @@ public struct CellNumbers: Hashable, Sendable {
 /// Encodes the `CellNumbers` of several cells of one row compactly. Changesets and clock records share this encoding.
 ///
 /// A transaction mostly writes adjacent columns with equal column versions and consecutive sequence numbers. Each of the three lists
-/// therefore has a short form, which the low three bits of the run's head select (`docs/reference/wire-format.md`).
+/// therefore has a short form, which the low three bits of the run's head select (`Sources/Protocol/wire-format.md`).
 public enum CellRun {
     /// Sequence numbers stay below this limit, so adding one never overflows.
     public static let counterLimit: UInt64 = 1 << 56

@@ -1,4 +1,4 @@
-/// Encodes and decodes a `Changeset`, the body of a chunk (`docs/reference/wire-format.md`).
+/// Encodes and decodes a `Changeset`, the body of a chunk (`Sources/Protocol/wire-format.md`).
 public enum ChangesetCodec {
     /// The first byte of a body. A reader that does not know it refuses the body.
     public static let format: UInt8 = 1

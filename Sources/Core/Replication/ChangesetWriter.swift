@@ -1,4 +1,4 @@
-/// Builds the body of a chunk row by row from values that are already encoded (`docs/reference/wire-format.md`).
+/// Builds the body of a chunk row by row from values that are already encoded (`Sources/Protocol/wire-format.md`).
 public struct ChangesetWriter: Sendable {
     /// A table's name and the columns added so far, in wire encoding.
     private struct Description {

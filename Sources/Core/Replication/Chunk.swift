@@ -23,7 +23,7 @@ public struct Chunk: Hashable, Sendable {
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8]) { self.init(id: id, timestamp: timestamp, body: body, ties: .none) }
 }
 
-/// How the rows of a chunk depend on other versions (`docs/internals/merging.md`, "Catching up").
+/// How the rows of a chunk depend on other versions (`docs/internals/anti-entropy.md`, "Catching up").
 public enum ChunkTies: UInt8, Hashable, Sendable {
     /// The version inserted its rows, and no other version has changed them.
     case none = 0

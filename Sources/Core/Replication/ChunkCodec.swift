@@ -1,4 +1,4 @@
-/// The wire encoding of chunks and chunk IDs (`docs/reference/wire-format.md`, "Chunks").
+/// The wire encoding of chunks and chunk IDs (`Sources/Protocol/wire-format.md`, "Chunks").
 extension ByteWriter {
     /// Writes a chunk ID without its actor: the version, the first sequence number, how many follow it in the chunk, and how many follow
     /// the chunk in the version.

@@ -88,7 +88,7 @@ public struct MergeDecision: Hashable, Sendable {
     public init() {}
 }
 
-/// The CRDT merge rule, as a pure function of the local row and one incoming row (`docs/internals/merging.md`).
+/// The CRDT merge rule, as a pure function of the local row and one incoming row (`Sources/Store/merge-rules.md`).
 public enum Merge {
     /// - Parameters:
     ///   - local: the row's clock, updated in place. Its `causalLength` is 0 if the row is unknown.

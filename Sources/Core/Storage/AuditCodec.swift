@@ -1,4 +1,4 @@
-/// The encoding of audit questions and answers in sync frames and event logs (`docs/reference/wire-format.md`, "Sync").
+/// The encoding of audit questions and answers in sync frames and event logs (`Sources/Protocol/wire-format.md`, "Sync").
 extension ByteWriter {
     package mutating func write(_ task: AuditTask) {
         switch task {

@@ -1,4 +1,4 @@
-/// One step of an audit, the row-by-row comparison of replicas, for the local store or a peer's (`docs/internals/audits.md`).
+/// One step of an audit, the row-by-row comparison of replicas, for the local store or a peer's (`Sources/Store/merge-rules.md`).
 package enum AuditTask: Hashable, Sendable {
     /// Digests the next rows after a position. The result is a `survey`, which is nil after the last table.
     case survey(after: AuditPlace)

@@ -1,5 +1,5 @@
 /// What a node's store must do when another process runs, or ran, on a clone of its database and so shares its actor ID
-/// (`docs/internals/version-numbers.md`).
+/// (`Sources/Store/storage-format.md`).
 package struct CloneResolution: Hashable, Sendable {
     package enum Step: Hashable, Sendable {
         /// The other process started first: this database takes a new actor ID, and its process restarts.

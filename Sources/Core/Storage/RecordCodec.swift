@@ -1,4 +1,4 @@
-/// Encodings that event logs use in addition to those of `docs/reference/wire-format.md`.
+/// Encodings that event logs use in addition to those of `Sources/Protocol/wire-format.md`.
 extension ByteWriter {
     package mutating func writeInteger(_ value: Int) { writeSignedVarint(Int64(value)) }
 

@@ -1,4 +1,4 @@
-/// One step of a snapshot transfer for the store (`docs/internals/snapshot-transfer.md`). A store keeps at most one outgoing and one
+/// One step of a snapshot transfer for the store (`docs/internals/anti-entropy.md`). A store keeps at most one outgoing and one
 /// incoming snapshot.
 ///
 /// Any problem short of a storage failure is reported as `SnapshotResult.refused`.

@@ -1,4 +1,4 @@
-/// Chunks and empty versions that sync hands to the store for one transaction (`docs/internals/merging.md`, "Catching up").
+/// Chunks and empty versions that sync hands to the store for one transaction (`docs/internals/anti-entropy.md`, "Catching up").
 package struct VersionGroup: Hashable, Sendable {
     package var chunks: [Chunk]
     package var empties: [EmptyVersions]

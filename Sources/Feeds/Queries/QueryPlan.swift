@@ -5,7 +5,7 @@ import PatinaStore
 /// differ only in parameters share a plan.
 ///
 /// If each result row comes from one row of each table, the result is partitioned by the first table's primary key, and a change costs only
-/// as much as the partitions that it affects. Any other result is a single partition. `docs/internals/subscriptions.md` explains why.
+/// as much as the partitions that it affects. Any other result is a single partition. `docs/internals/runtime.md` explains why.
 final class QueryPlan {
     /// Finds the partitions that changed rows may affect, for one table in the FROM clause.
     struct Step {

@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// Takes the migration lease for this host's transactions, and holds this host's writes for those of other hosts
-/// (`docs/internals/migrations.md`).
+/// (`docs/internals/schema.md`).
 final class MigrationController: Controller {
     /// This host's promise to another one.
     private struct Hold {

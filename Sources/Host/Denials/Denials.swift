@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Everything by which a host refuses hosts, tokens and other clusters, or knows that it is refused. It is kept in a file of its own,
-/// which outlives the database (`docs/internals/denials.md`).
+/// which outlives the database (`Sources/Host/host-state.md`).
 package struct Denials: Equatable, Sendable {
     /// The host to which the denials belong. A machine may become another host without losing the file.
     package struct Owner: Equatable, Sendable {
@@ -44,7 +44,7 @@ package struct Denials: Equatable, Sendable {
     }
 }
 
-// MARK: - The file (`docs/reference/storage-format.md`)
+// MARK: - The file (`Sources/Store/storage-format.md`)
 
 extension Denials {
     private static let header = Array("patina-denials 1\n".utf8)

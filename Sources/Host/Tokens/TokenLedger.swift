@@ -24,7 +24,7 @@ package enum TokenRefusal: Error {
 }
 
 /// The cluster's tokens as its records describe them, and the changes that create, rotate and revoke one
-/// (`docs/internals/authorization.md`). Times are milliseconds since 1970.
+/// (`Sources/Host/host-state.md`). Times are milliseconds since 1970.
 ///
 /// No record is ever overwritten, so concurrent commands cannot undo each other. All secrets of a token share its *lineage*, a random ID
 /// that rotation keeps. Revoking the lineage therefore also ends a secret that the other side of a partition has just added.

@@ -1,4 +1,4 @@
-/// One record of a broadcast message (`docs/reference/wire-format.md`, "Broadcast").
+/// One record of a broadcast message (`Sources/Protocol/wire-format.md`, "Broadcast").
 enum BroadcastRecord {
     enum Kind: UInt8 {
         /// A chunk pushed down the eager tree, or flooded.

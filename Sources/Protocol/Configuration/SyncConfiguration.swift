@@ -36,7 +36,7 @@ public struct SyncConfiguration: Hashable, Sendable {
     /// The size at which a state is split into frames.
     public var stateFrameBytes = 64 * 1_024
     /// A snapshot transfer is considered only if a session has fetched this many bytes of versions and at least as many remain
-    /// (`docs/internals/snapshot-transfer.md`). Zero disables sending and receiving snapshots. Only this package's engines support them.
+    /// (`docs/internals/anti-entropy.md`). Zero disables sending and receiving snapshots. Only this package's engines support them.
     public var copyBytes = 8 * 1_024 * 1_024
 
     public init() {}

@@ -1,5 +1,5 @@
 /// Tells a node that the address it advertises belongs to another member, so that no peer can reach it there
-/// (`docs/reference/wire-format.md`).
+/// (`Sources/Protocol/wire-format.md`).
 ///
 /// Its message kind is not a case of `MessageKind`, which is public and cannot gain cases. Older releases skip it.
 struct AddressNotice: Hashable, Sendable {

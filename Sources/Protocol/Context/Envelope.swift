@@ -1,7 +1,7 @@
 /// The four-byte header of everything that crosses the network: wire version, cluster ID and message kind.
 ///
 /// A datagram or message has one envelope and one body. A session has one envelope at the start of each direction, followed by frames.
-/// `docs/reference/wire-format.md` has the rules. `Membership` never sees an envelope; the node strips it.
+/// `Sources/Protocol/wire-format.md` has the rules. `Membership` never sees an envelope; the node strips it.
 public struct Envelope: Hashable, Sendable {
     /// The only wire version that this build writes and reads. It changes when a reader of the old format could
     /// misread the new one; new fields and kinds do not change it.

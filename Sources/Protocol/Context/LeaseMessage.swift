@@ -3,7 +3,7 @@ extension MemberFeatures {
     package static let migrations = MemberFeatures(rawValue: 1 << 25)
 }
 
-/// A message between a host that migrates and a member whose writes it needs held (`docs/internals/migrations.md`).
+/// A message between a host that migrates and a member whose writes it needs held (`docs/internals/schema.md`).
 ///
 /// The node only carries it. The state of a lease belongs to a controller, because it involves the store's writer.
 package struct LeaseMessage: Hashable, Sendable {

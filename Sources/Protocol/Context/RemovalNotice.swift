@@ -1,4 +1,4 @@
-/// Tells a node that it has been removed from the cluster, in reply to one of its membership packets (`docs/reference/wire-format.md`).
+/// Tells a node that it has been removed from the cluster, in reply to one of its membership packets (`Sources/Protocol/wire-format.md`).
 ///
 /// Its message kind is not a case of `MessageKind`, which is public and cannot gain cases. Older releases skip it.
 struct RemovalNotice: Hashable, Sendable {

@@ -1,4 +1,4 @@
-/// Constants of the event log format, which records everything that goes into and comes out of a node (`docs/reference/event-log.md`).
+/// Constants of the event log format, which records everything that goes into and comes out of a node (`Sources/Protocol/event-log.md`).
 ///
 /// A node is a deterministic function of its initial state and its events, so replaying a log through the same `Node` produces the same
 /// effects. The engine writes one log per run of a node with `EventLogWriter`, and `EventLogReader` reads it.

@@ -73,7 +73,7 @@ struct HealthUpdate: Hashable, Sendable {
     var size: Int { report.bytes.count + 56 }
 }
 
-/// A message of the health gossip protocol (`docs/reference/wire-format.md`).
+/// A message of the health gossip protocol (`Sources/Protocol/wire-format.md`).
 ///
 /// Its message kind is not a case of `MessageKind`, which is public and cannot gain cases. It is sent only to members that advertise the
 /// feature.

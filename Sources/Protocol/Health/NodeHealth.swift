@@ -1,5 +1,5 @@
 /// The health that a node reports to the cluster: its replication state, free disk space and current problems. Unlike its attributes, it
-/// changes while the node runs (`docs/reference/wire-format.md`).
+/// changes while the node runs (`Sources/Protocol/wire-format.md`).
 package struct NodeHealth: Hashable, Sendable {
     /// A problem that needs an operator's attention.
     package struct Problem: Hashable, Sendable {

@@ -1,6 +1,6 @@
 /// A SWIM packet: the sender's identity, a body, and piggybacked claims about any members.
 ///
-/// The same packets travel as datagrams and as reliable messages. `docs/reference/wire-format.md` has the byte layout.
+/// The same packets travel as datagrams and as reliable messages. `Sources/Protocol/wire-format.md` has the byte layout.
 struct MembershipPacket: Hashable, Sendable {
     /// The identity that the sender advertises. All replies go to this address.
     var sender: MemberRecord

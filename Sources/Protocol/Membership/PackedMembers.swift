@@ -2,7 +2,7 @@
 ///
 /// The members are stored column by column, and each column has only the bits in which the members differ. The actor IDs are ascending, so
 /// their high bits are Elias-Fano coded (Elias, "Efficient Storage and Retrieval by Content and Address of Static Files", 1974).
-/// `docs/reference/wire-format.md` has the layout.
+/// `Sources/Protocol/wire-format.md` has the layout.
 struct PackedMembers: Hashable, Sendable {
     /// The maximum number of members in a packet. It is part of the wire format: a member can take as little as two bits, so the packet's
     /// size is no useful bound.

@@ -1,4 +1,4 @@
-/// The question which versions a member has applied, and its answer (`docs/reference/wire-format.md`, "Broadcast").
+/// The question which versions a member has applied, and its answer (`Sources/Protocol/wire-format.md`, "Broadcast").
 ///
 /// A transaction without a version may have seen anything that its node had. Its `?wait` therefore compares the peers' answers with the
 /// node's ledger, and its `?after` may compare the node's answer with the reader's ledger. The member that answers keeps no state.

@@ -40,7 +40,7 @@ struct RemovalState: Sendable {
     mutating func beginReview(now: Instant) { (lastReview, reviewAt) = (now, Instant(nanoseconds: .max)) }
 }
 
-/// Applies removals, retires members, and writes off the versions that were lost with them (`docs/internals/removal.md`).
+/// Applies removals, retires members, and writes off the versions that were lost with them (`Sources/Protocol/protocol-rules.md`).
 ///
 /// A review needs no timer of its own, because a running node handles a probe timer every second.
 extension Node {

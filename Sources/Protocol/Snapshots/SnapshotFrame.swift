@@ -1,4 +1,4 @@
-/// A frame of a snapshot transfer within a sync session (`docs/reference/wire-format.md`). Only members that advertise
+/// A frame of a snapshot transfer within a sync session (`Sources/Protocol/wire-format.md`). Only members that advertise
 /// `MemberFeatures.snapshots` are asked.
 enum SnapshotFrame: Hashable, Sendable {
     private enum Kind: UInt8 {

@@ -1,5 +1,5 @@
 /// Flow control for producing a snapshot: decides how far the store may run ahead of the receiver, and which bytes it may discard
-/// (`docs/internals/snapshot-transfer.md`).
+/// (`Sources/Store/storage-format.md`).
 ///
 /// A snapshot that is produced all at once goes to a file, and commits stall while the kernel flushes that file. With a single fast
 /// receiver, the store therefore works *in step*: it stays one window ahead and discards what was acknowledged, so the snapshot fits in

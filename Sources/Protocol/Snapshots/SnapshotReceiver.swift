@@ -1,4 +1,4 @@
-/// The receiving side of a snapshot transfer (`docs/internals/snapshot-transfer.md`): it decides when to ask for a snapshot and from which
+/// The receiving side of a snapshot transfer (`docs/internals/anti-entropy.md`): it decides when to ask for a snapshot and from which
 /// member, hands the pieces to the store, and resumes a transfer after a broken session.
 ///
 /// The size of the missing versions is not known in advance. Every sync session therefore starts by fetching versions, and only one that

@@ -7,7 +7,7 @@ struct SnapshotProgress: Sendable {
     var isOver = false
 }
 
-/// The sending side of a snapshot transfer (`docs/internals/snapshot-transfer.md`).
+/// The sending side of a snapshot transfer (`docs/internals/anti-entropy.md`).
 ///
 /// A node keeps at most one snapshot, which up to `SnapshotLimits.receivers` receivers share. Pieces are sent while the store is still
 /// producing the rest. The store works on one task of the sender at a time.

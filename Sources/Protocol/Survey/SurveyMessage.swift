@@ -3,7 +3,7 @@ extension MemberFeatures {
     package static let surveys = MemberFeatures(rawValue: 1 << 17)
 }
 
-/// A message or datagram of a survey (`docs/reference/wire-format.md`). It is sent only to members that advertise the feature.
+/// A message or datagram of a survey (`Sources/Protocol/wire-format.md`). It is sent only to members that advertise the feature.
 package struct SurveyMessage: Hashable, Sendable {
     static let kind: UInt8 = 24
 

@@ -6,7 +6,7 @@
 ///
 /// A group outlives its session. Any session whose server has the group's missing versions takes it over, so a broken session loses
 /// nothing. If no server has them, the group is never merged, and its versions are fetched from other peers
-/// (`docs/internals/merging.md`, "Catching up").
+/// (`docs/internals/anti-entropy.md`, "Catching up").
 struct CatchUp: Sendable {
     /// What goes to the store in one transaction.
     struct Release {

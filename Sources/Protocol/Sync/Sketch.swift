@@ -1,5 +1,5 @@
 /// A fixed-size summary of a version ledger. The difference of two sketches reveals the actors in which the ledgers differ, however many
-/// actors they have in common (`docs/reference/wire-format.md`, "Sketches").
+/// actors they have in common (`Sources/Protocol/wire-format.md`, "Sketches").
 ///
 /// Source: invertible Bloom lookup tables (Goodrich and Mitzenmacher, 2011; Eppstein et al., 2011). The cells differ from the papers: they
 /// hold the sum of the digests and the sum of digest times key. A ledger change is then one addition per row, and an actor that both sides

@@ -1,4 +1,4 @@
-/// A frame of a sync session (`docs/reference/wire-format.md`, "Sync"). Each case's comment names the side that sends it.
+/// A frame of a sync session (`Sources/Protocol/wire-format.md`, "Sync"). Each case's comment names the side that sends it.
 enum SyncFrame {
     enum Kind: UInt8 {
         case greeting = 1

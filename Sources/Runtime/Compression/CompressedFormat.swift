@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Encodes and decodes compressed messages and session streams. The wire format is in `docs/internals/compression.md`.
+/// Encodes and decodes compressed messages and session streams. The wire format is in `Sources/Runtime/compression.md`.
 struct CompressedFormat {
     /// Envelope kinds for compression. The driver consumes them, so the node never sees them.
     enum Kind: UInt8 {

@@ -1,4 +1,4 @@
-/// The limits and intervals of peer compression. See `docs/internals/compression.md`.
+/// The limits and intervals of peer compression. See `Sources/Runtime/compression.md`.
 enum CompressionLimits {
     /// The input size of one piece. It is below zstd's 128 KiB block size, because newer zstd releases split a full block in two.
     static let pieceBytes = 127 << 10

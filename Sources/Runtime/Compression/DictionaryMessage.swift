@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// A message of the protocol by which two nodes agree on a dictionary. The wire format is in `docs/internals/compression.md`.
+/// A message of the protocol by which two nodes agree on a dictionary. The wire format is in `Sources/Runtime/compression.md`.
 struct DictionaryMessage: Equatable {
     enum Kind: UInt8 {
         /// The sender has this dictionary and wants to compress with it.

@@ -2,7 +2,7 @@ import Glibc
 import PatinaProtocol
 
 /// A transform before compression that moves UUIDs and other long hexadecimal runs to the end of the data, at two digits per byte. The
-/// format is in `docs/internals/compression.md`.
+/// format is in `Sources/Runtime/compression.md`.
 ///
 /// The random IDs of tasks, containers and images are much of what remains of a row after zstd. zstd uses one entropy code for digits and
 /// all other bytes, and needs separate matches for the text before and after an ID. Without the ID, that text is one match.

@@ -6,7 +6,7 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// The crash-loop defence (`docs/internals/quarantine.md`). It records what the agent was doing when it crashed, and persists the resulting
+/// The crash-loop defence (`docs/guides/quarantine.md`). It records what the agent was doing when it crashed, and persists the resulting
 /// `QuarantineList` next to the database. It is thread-safe, and a failure of its files never stops the agent. A runtime with a quarantine
 /// handles the fatal signals of the whole process.
 package final class Quarantine: Sendable {

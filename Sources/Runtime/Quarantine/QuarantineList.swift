@@ -1,6 +1,6 @@
 import PatinaStore
 
-/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/internals/quarantine.md`). It is a
+/// Decides from the crashes of earlier processes which work is suspect and which is quarantined (`docs/guides/quarantine.md`). It is a
 /// plain value without a clock or files. Times are milliseconds since 1970.
 package struct QuarantineList: Hashable, Sendable {
     /// The maximum number of quarantined versions and rows. One more stops all merges, because each has cost a restart.

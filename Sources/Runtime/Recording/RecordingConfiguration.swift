@@ -1,6 +1,6 @@
 import PatinaProtocol
 
-/// Where and how a node records its event log (`docs/reference/event-log.md`).
+/// Where and how a node records its event log (`Sources/Protocol/event-log.md`).
 public struct RecordingConfiguration: Hashable, Sendable {
     /// Created if it is missing. Each run of a node adds one file and leaves the others alone.
     public var directory: String

@@ -2,7 +2,7 @@ import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
-/// The thread that creates and reads the snapshot that this node sends to peers (`docs/internals/snapshot-transfer.md`), so that neither
+/// The thread that creates and reads the snapshot that this node sends to peers (`docs/internals/anti-entropy.md`), so that neither
 /// the writer nor queries wait for it. It runs only while there is a task or a snapshot.
 final class SnapshotThread: Sendable {
     private struct Job: Sendable {

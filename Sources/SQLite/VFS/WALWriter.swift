@@ -3,7 +3,7 @@ import CSQLite
 /// The writer's WAL file. It coalesces the writes of a commit into one system call, and can remove a commit that failed.
 ///
 /// SQLite writes each frame in two calls, a 24-byte header and the page. For a one-row transaction, system calls are more than half of the
-/// work. During a commit, writes are buffered until the commit frame (see `docs/reference/storage-format.md`). So nothing that SQLite
+/// work. During a commit, writes are buffered until the commit frame (see `Sources/Store/storage-format.md`). So nothing that SQLite
 /// considers committed is ever buffered, and a write error surfaces before the commit succeeds.
 ///
 /// Pages that spill from the cache before the commit are written immediately, because the file is not notified of a rollback and another

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The encoding in which a store keeps the declaration in force, and in which a snapshot carries it (`docs/reference/storage-format.md`).
+/// The encoding in which a store keeps the declaration in force, and in which a snapshot carries it (`Sources/Store/storage-format.md`).
 extension DeclaredTable {
     private static let codingVersion: UInt8 = 1
 

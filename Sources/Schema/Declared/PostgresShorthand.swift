@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaSQLite
 
 /// The short form of the annotations that the PostgreSQL port gives a column, for CREATE TABLE statements that people read. It is never
-/// stored, but users keep it in files, so what it expands to must not change (`docs/internals/shared-schema.md`).
+/// stored, but users keep it in files, so what it expands to must not change (`Sources/Schema/schema-records.md`).
 package enum PostgresShorthand {
     /// The annotation that enables the short form for one CREATE TABLE.
     static let marker = Annotation(key: "pg.shorthand", value: "on")

@@ -3,7 +3,7 @@ import PatinaSQLite
 
 /// The records of the shared schema, and the schema that they resolve to.
 ///
-/// The result depends only on the set of records, and every set has one. `docs/internals/shared-schema.md` gives the rules. A table or
+/// The result depends only on the set of records, and every set has one. `Sources/Schema/schema-records.md` gives the rules. A table or
 /// column can be absent because its records have not arrived, so only `isRemoved(table:)` and `removedColumns(ofTable:)` justify deleting
 /// data.
 package struct SchemaDeclarations: Sendable {

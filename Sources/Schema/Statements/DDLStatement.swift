@@ -1,6 +1,6 @@
 import PatinaSQLite
 
-/// A parsed statement that changes the shared schema. `docs/internals/shared-schema.md` describes the dialect.
+/// A parsed statement that changes the shared schema. `Sources/Schema/schema-records.md` describes the dialect.
 package struct DDLStatement: Hashable, Sendable {
     enum Command: Hashable, Sendable {
         case createTable(WrittenTable, ifNotExists: Bool)

@@ -7,7 +7,7 @@ import PatinaStore
 
 /// One deterministic run of a scenario: a whole cluster on one thread, in virtual time.
 ///
-/// The same scenario and seed produce the same events in every process and build. See `docs/internals/determinism.md`. This class is the
+/// The same scenario and seed produce the same events in every process and build. See `docs/internals/simulator.md`. This class is the
 /// event loop and drives nodes, stores and faults. The transport, the mutants and the checks are separate types.
 ///
 /// Runtime exclusivity checks are disabled for the state that every event touches. They cost 5% of a run, and that state has one thread and

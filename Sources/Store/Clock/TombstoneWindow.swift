@@ -3,7 +3,7 @@ import PatinaCore
 /// The merge rules for changes and deletions that are far apart in time, when tombstones are collected after `retention`.
 ///
 /// Half of the retention is the *reach*: the longest allowed delay of a change or a deletion. All nodes need the same retention.
-/// `docs/internals/tombstones.md` explains why the rules converge.
+/// `Sources/Store/merge-rules.md` explains why the rules converge.
 struct TombstoneWindow {
     /// The retention, in nanoseconds.
     let retention: Int64

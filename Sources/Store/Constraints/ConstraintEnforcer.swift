@@ -1,7 +1,7 @@
 import CSQLite
 import PatinaCore
 
-/// Enforces UNIQUE constraints, later primary keys and foreign keys for local writes (`docs/internals/local-constraints.md`).
+/// Enforces UNIQUE constraints, later primary keys and foreign keys for local writes (`docs/internals/schema.md`).
 ///
 /// The preupdate hook notes the rows that a client's statement changes. When the statement has ended, the enforcer runs the foreign keys'
 /// actions and checks those rows. Merges are not captured, so they never reach it.

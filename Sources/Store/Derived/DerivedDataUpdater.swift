@@ -24,7 +24,7 @@ struct DerivedState {
     }
 }
 
-/// Rebuilds `DerivedData` when the SQLite or Patina version has changed, and repairs corrupt indexes. `docs/internals/derived-data.md`
+/// Rebuilds `DerivedData` when the SQLite or Patina version has changed, and repairs corrupt indexes. `docs/internals/storage.md`
 /// describes the behaviour.
 final class DerivedDataUpdater {
     private let replica: ReplicaState

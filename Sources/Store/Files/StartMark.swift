@@ -3,7 +3,7 @@ import PatinaCore
 /// Where the version numbers stood when the database was last opened, and when that was.
 ///
 /// A disk snapshot that is rolled back takes the reservation with it, so nothing in the files shows which numbers were used since. Only
-/// the clock does. See `docs/internals/version-numbers.md`.
+/// the clock does. See `docs/internals/storage.md`.
 struct StartMark: Hashable, Sendable {
     var floor: UInt64
     /// Nanoseconds since 1970.

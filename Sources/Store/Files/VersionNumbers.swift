@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Allocates the numbers of local versions, and never uses one twice (`docs/internals/version-numbers.md`).
+/// Allocates the numbers of local versions, and never uses one twice (`docs/internals/storage.md`).
 ///
 /// In all methods, `heard` is the highest local version in the ledger, and `wall` is the time in nanoseconds since 1970.
 struct VersionNumbers {

@@ -4,7 +4,7 @@ import PatinaCore
 ///
 /// With `synchronous = normal`, a power loss can undo commits that peers have seen, and a restored backup lacks later versions. The
 /// database alone would then reuse their numbers. The mark is therefore raised durably before any higher number is used. See
-/// `docs/internals/version-numbers.md`.
+/// `Sources/Store/storage-format.md`.
 struct VersionReservation: Hashable, Sendable {
     var actor: ActorID
     /// The generation that wrote it. It is never lower than the generation in its database.

@@ -2,7 +2,7 @@ import PatinaCore
 
 /// A kind of background work that a store performs while it is idle.
 public enum MaintenanceTask: Hashable, Sendable, CaseIterable {
-    /// Flushes the clocks of recent local versions to the clock tables (`docs/reference/storage-format.md`).
+    /// Flushes the clocks of recent local versions to the clock tables (`Sources/Store/storage-format.md`).
     case clocks
     /// Collects the tombstones that are older than `StoreOptions.tombstoneRetention` or their `TombstoneRule` allows.
     case tombstones

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Keeps a catch-up group from being committed without the versions that may have overwritten it (`docs/internals/merging.md`, "Withheld
+/// Keeps a catch-up group from being committed without the versions that may have overwritten it (`Sources/Store/merge-rules.md`, "Withheld
 /// versions").
 extension ApplyBatch {
     /// The versions that `mergeDeferred` may merge, as far as they matter for the shared schema.

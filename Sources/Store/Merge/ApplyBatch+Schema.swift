@@ -32,7 +32,8 @@ struct BatchSchemaChanges {
     var failure: StoreError?
 }
 
-/// Applies a version's DDL in the commit that merges it, so that readers see all of a transaction or none (`docs/internals/migrations.md`).
+/// Applies a version's DDL in the commit that merges it, so that readers see all of a transaction or none
+/// (`Sources/Store/schema-rules.md`).
 extension ApplyBatch {
     /// Runs a merge in a transaction. If its schema changes fail, it runs again without them, and migrations are deferred.
     mutating func write<Result>(

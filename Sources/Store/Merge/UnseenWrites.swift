@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Keeps the writes that a drop or a conversion had not seen (`docs/internals/migrations.md`). It works inside the open transaction.
+/// Keeps the writes that a drop or a conversion had not seen (`Sources/Store/schema-rules.md`). It works inside the open transaction.
 ///
 /// The table is local. Each node fills it from the versions that it has when the migration arrives, and from those that arrive later.
 struct UnseenWrites {

@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// What a transaction that drops, converts or moves data needs from the other members before it commits
-/// (`docs/internals/migrations.md`).
+/// (`docs/internals/schema.md`).
 package struct MigrationClaim: Hashable, Sendable {
     /// Obtains the lease while the transaction is open. It throws to roll back.
     package typealias Broker = (MigrationClaim) throws(StoreError) -> Grant

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The settings for the shared schema (`docs/internals/schema-changes.md`).
+/// The settings for the shared schema (`docs/internals/schema.md`).
 package struct SharedSchemaOptions: Hashable, Sendable {
     /// The store accepts DDL, and its first DDL statement makes the cluster's schema shared. A store that has received that decision from
     /// a peer follows it regardless of this setting.

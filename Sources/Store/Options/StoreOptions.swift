@@ -20,7 +20,7 @@ public struct StoreOptions: Sendable {
     /// bounds memory use, the time to open the database, and the extra work in one transaction.
     public var unfoldedClocks = 16_384
     /// How old a tombstone must be before `Store.maintain` collects it. It must be the same on all nodes, and nil keeps tombstones forever.
-    /// A change may arrive up to half of this late; see `docs/internals/tombstones.md`.
+    /// A change may arrive up to half of this late; see `docs/internals/merging.md`.
     public var tombstoneRetention: Duration?
     /// Retentions for single tables, which override `tombstoneRetention`. An invalid rule (an unknown table or a bad filter) makes
     /// `Store.maintain` throw at the end of each pass, after the other rules were applied.

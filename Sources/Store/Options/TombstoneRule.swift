@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// The tombstone retention of one table. All nodes need the same rules; see `docs/internals/tombstones.md`.
+/// The tombstone retention of one table. All nodes need the same rules; see `docs/internals/merging.md`.
 public struct TombstoneRule: Hashable, Sendable {
     /// Compared without regard to case.
     public var table: String

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// A unit of work that can be blamed for a crash (`docs/internals/quarantine.md`). It consists of a few machine words, so recording it
+/// A unit of work that can be blamed for a crash (`docs/guides/quarantine.md`). It consists of a few machine words, so recording it
 /// allocates nothing and a signal handler can write it out.
 package struct GuardedWork: Hashable, Sendable {
     /// The raw values are stored in files.

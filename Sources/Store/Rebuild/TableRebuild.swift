@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Rebuilds a table from one declaration to another through a shadow table (`docs/internals/table-rebuilds.md`).
+/// Rebuilds a table from one declaration to another through a shadow table (`docs/internals/schema.md`).
 ///
 /// It works inside a transaction that the caller opens. All progress is in the database, so any later value with the same declarations
 /// continues the work, also after a crash.

@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Prepares the commit of a transaction with DDL: it takes the lease, records what the transaction's drops and conversions have seen, and
-/// orders the captured changes (`docs/internals/migrations.md`).
+/// orders the captured changes (`Sources/Store/schema-rules.md`).
 struct MigrationCommit {
     struct End {
         /// The changes of the first version, and of the second if the rows need one.

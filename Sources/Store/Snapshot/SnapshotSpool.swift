@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// Stores a snapshot that is being sent or received as *blocks*. Each block has a length, a kind, its records, and a running checksum of
-/// all blocks so far (`docs/internals/snapshot-transfer.md`).
+/// all blocks so far (`Sources/Store/storage-format.md`).
 final class SnapshotSpool {
     enum Kind: UInt8 {
         case head = 1

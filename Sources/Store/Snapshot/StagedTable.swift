@@ -1,7 +1,7 @@
 import PatinaCore
 
 /// A hidden staging table that receives a snapshot's rows and clocks during the transfer, and finally hands its pages to the replicated
-/// table (`docs/internals/snapshot-transfer.md`).
+/// table (`Sources/Store/storage-format.md`).
 ///
 /// It stores rows exactly as that table does, but has none of its indexes, because random keys would dirty index pages in every commit. It
 /// is registered for clean-up from the start, so any release removes what a crash or a backup leaves of it.

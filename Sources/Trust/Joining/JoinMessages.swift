@@ -1,7 +1,7 @@
 import PatinaHost
 import PatinaProtocol
 
-/// What a joining host sends over the enrollment channel (`docs/internals/joining.md`).
+/// What a joining host sends over the enrollment channel (`Sources/Trust/ca-protocol.md`).
 struct JoinRequest: Hashable, Sendable {
     enum Step: Hashable, Sendable {
         /// Asks any member for the CAs and the signers. A host that has already joined names its key, to learn whether it was removed.

@@ -19,7 +19,7 @@ protocol JoinIssuer: Sendable {
     func issueChain(publicKey: [UInt8], hosts: [String]) async throws -> [UInt8]
 }
 
-/// Creates join tokens, and answers the hosts that use them (`docs/internals/joining.md`). The enrollment channel limits their rate.
+/// Creates join tokens, and answers the hosts that use them (`Sources/Trust/ca-protocol.md`). The enrollment channel limits their rate.
 package final class JoinService: Sendable {
     enum Limits {
         /// The most tokens that the cluster keeps.

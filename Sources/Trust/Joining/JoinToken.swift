@@ -1,7 +1,7 @@
 import PatinaJSON
 import PatinaProtocol
 
-/// The secret that lets a new host join, as one word that can be pasted or put into cloud-init data (`docs/internals/joining.md`).
+/// The secret that lets a new host join, as one word that can be pasted or put into cloud-init data (`Sources/Trust/ca-protocol.md`).
 ///
 /// The secret never leaves the hosts that are given the token. It is the seed of a signing key, and the cluster stores the public key.
 package struct JoinToken: Hashable, Sendable {

@@ -3,7 +3,7 @@ import PatinaProtocol
 import Synchronization
 
 /// A host's part in its cluster's CA. It applies the CA's records, renews the host's certificates, and issues certificates if the host is
-/// a signer (`docs/internals/cluster-ca.md`).
+/// a signer (`Sources/Trust/ca-protocol.md`).
 package final class CertificateService: Sendable {
     enum Limits {
         /// How often the service checks whether anything is due.

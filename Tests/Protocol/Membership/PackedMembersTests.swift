@@ -9,7 +9,7 @@ import Testing
 @Suite struct PackedMembersTests {
     typealias Bench = MembershipBench
 
-    /// That of `docs/reference/wire-format.md`.
+    /// That of `Sources/Protocol/wire-format.md`.
     static let example = PackedMembers(
         rows: [(ActorID(high: 0x11, low: 0x20), 0x0A00_0001 as UInt32), (ActorID(high: 1 << 63 | 0x11, low: 0x25), 0x0A00_0002)].map {
             let record = MemberRecord(actor: $0, address: Address(ipv4: $1, port: 4_001), generation: 3)

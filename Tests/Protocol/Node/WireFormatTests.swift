@@ -1,4 +1,4 @@
-// Goal: docs/reference/wire-format.md says what the code does.
+// Goal: Sources/Protocol/wire-format.md says what the code does.
 // Method: every block that is fenced as `hex NAME` is compared with what the code writes for that name, and read back by it. A
 // block without code, and code without a block, is reported.
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import PatinaRuntime
 
-/// Goal: measurements of the transport alone, on loopback, for `docs/internals/quic.md`. The only assertion is that everything arrives.
+/// Goal: measurements of the transport alone, on loopback, for `results/protocol.md`. The only assertion is that everything arrives.
 /// Method: PATINA_MEASURE=1 swift test -c release -Xswiftc -enable-testing --filter QUICMeasurement
 @Suite(.serialized, .enabled(if: ProcessInfo.processInfo.environment["PATINA_MEASURE"] == "1", "PATINA_MEASURE is not set"))
 struct QUICMeasurement {

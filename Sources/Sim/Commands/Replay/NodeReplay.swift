@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimDisk
 import PatinaSimScenario
 
-/// Replays a node's event log (`docs/reference/event-log.md`) through `Node`, and compares the effects of each event with the recorded
+/// Replays a node's event log (`Sources/Protocol/event-log.md`) through `Node`, and compares the effects of each event with the recorded
 /// ones.
 ///
 /// Replay continues after a difference for as long as possible. The node's state has then diverged, so more differences follow until an

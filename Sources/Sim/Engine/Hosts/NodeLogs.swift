@@ -1,7 +1,7 @@
 import PatinaHost
 import PatinaProtocol
 
-/// Writes an event log for each simulated process, in the format of a recording agent (`docs/reference/event-log.md`).
+/// Writes an event log for each simulated process, in the format of a recording agent (`Sources/Protocol/event-log.md`).
 struct NodeLogs {
     private var logs: [(host: Int, writer: EventLogWriter)] = []
     /// For each host, the index of the log of its current process.

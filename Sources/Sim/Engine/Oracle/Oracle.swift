@@ -2,7 +2,7 @@ import PatinaProtocol
 
 /// A simple, slow reference model of what every node's tables must contain.
 ///
-/// It was written from `docs/internals/merging.md` and `docs/internals/tombstones.md` alone, and shares only the value and ID types with
+/// It was written from `docs/internals/merging.md` and `Sources/Store/merge-rules.md` alone, and shares only the value and ID types with
 /// the store. A node's rows are a function of the versions that it has. How versions are split, transmitted or duplicated is not modelled.
 ///
 /// Also not modelled: triggers, cascades, CHECK constraints, schema changes, text that SQLite converts to numbers, and keys that SQLite

@@ -109,7 +109,7 @@ package struct OracleLog {
     }
 
     private func outcome(of names: [OracleRowName], from byRow: [OracleRowName: [OracleEvent]]) -> Outcome {
-        // Half of the retention: see docs/internals/tombstones.md.
+        // Half of the retention: see Sources/Store/merge-rules.md.
         let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
         let rule = OracleRule(ranks: actors.map { actor in actors.count { $0 < actor } }, mutation: mutation, reach: reach)
         var outcome = Outcome(tables: tables.map { Outcome.Table(name: $0.name, columns: $0.columns, keys: [], rows: [:], writes: [:]) })

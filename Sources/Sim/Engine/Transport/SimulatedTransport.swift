@@ -7,7 +7,7 @@ import PatinaSimScenario
 /// It decides whether and when something arrives, and schedules that arrival on the timeline. The model has a handshake of one round
 /// trip and turns packet loss into delay. Data waits behind a partition until the idle timeout, and data in flight is lost when a process
 /// ends. There is no congestion or flow control. If the scenario limits the links of nodes, reliable data waits in a `SendQueue` and is
-/// sent packet by packet. Otherwise each write is one transfer. See `docs/internals/determinism.md`.
+/// sent packet by packet. Otherwise each write is one transfer. See `docs/internals/simulator.md`.
 package final class SimulatedTransport {
     @exclusivity(unchecked) package var network: Network
     @exclusivity(unchecked) package var sessions = SessionTable()

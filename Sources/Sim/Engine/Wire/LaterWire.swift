@@ -3,8 +3,8 @@ import PatinaProtocol
 /// Converts this build's messages to what a newer release might send: extra fields at the end of every record, and records, items and
 /// frames of unknown kinds.
 ///
-/// It is written from `docs/reference/wire-format.md` and does not use the real decoder. Bytes that do not match the documented format are
-/// returned unchanged.
+/// It is written from `Sources/Protocol/wire-format.md` and does not use the real decoder. Bytes that do not match the documented format
+/// are returned unchanged.
 struct LaterWire {
     /// Kinds that no current release knows.
     static let messageKind: UInt8 = 9

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// Locates the member attributes in the records of a membership packet, which follow the fields of the first release. It is written from
-/// `docs/reference/wire-format.md` and does not use the real decoder.
+/// `Sources/Protocol/wire-format.md` and does not use the real decoder.
 enum MembershipLayout {
     /// The highest packet kind of the first release.
     static let lastKind: UInt8 = 8

@@ -3,7 +3,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
-/// The admin command `"Schema"`, which inspects and changes the schema (`docs/reference/admin-socket.md`).
+/// The admin command `"Schema"`, which inspects and changes the schema (`Sources/Agent/admin-socket.md`).
 package enum SchemaRequest: Sendable {
     case show
     case status(findsViolations: Bool)
@@ -71,7 +71,7 @@ package enum SchemaRequest: Sendable {
 
     static func answer(_ content: JSONValue, at node: any NodeAccess & SchemaAccess) async -> [AdminResponse] {
         guard let request = SchemaRequest(content) else {
-            return [.failure("the content of \(tag) is invalid: see docs/reference/admin-socket.md", code: .badRequest)]
+            return [.failure("the content of \(tag) is invalid: see Sources/Agent/admin-socket.md", code: .badRequest)]
         }
         do throws(StoreError) {
             return [.json(try await request.document(node)), .success]

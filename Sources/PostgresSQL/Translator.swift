@@ -63,6 +63,13 @@ package struct Translator {
         return (try StoredExpressionEmitter(position: expression.start).sql(term), term.type)
     }
 
+    package func bindings(of query: ParseNode) throws -> QueryBindings {
+        let translation = Translation(scope: scope, context: context, parameterTypes: nil)
+        translation.bindings = QueryBindings()
+        _ = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(query)
+        return translation.bindings ?? QueryBindings()
+    }
+
     /// Checks a column's default. Returns its working form if it is a constant, and nil if each INSERT has to evaluate it.
     package func constantDefault(_ expression: ParseNode, column: String, type: PostgresType) throws -> Value? {
         if let reference = expression.first(where: { $0.kind == "ColumnRef" }) {

@@ -23,7 +23,7 @@ extension PostgresSession {
             throw PostgresError("42501", "permission denied for table \(table.name)")
         }
         let format = try CopyOptions.format(options, columns: columns.map(\.name), isInput: true)
-        let values = columns.indices.map { "$\($0 + 1)" }.joined(separator: ", ")
+        let values = columns.indices.map { columns[$0].isGenerated ? "DEFAULT" : "$\($0 + 1)" }.joined(separator: ", ")
         let insert = "INSERT INTO \(name) (\(list)) OVERRIDING SYSTEM VALUE VALUES (\(values))"
         return try copyIn(try translate(insert, parameterTypes: columns.map(\.type.base)), table: table.name, columns, format)
     }
@@ -34,7 +34,10 @@ extension PostgresSession {
             guard let column = table.columns.first(where: { $0.name === name && $0.number > 0 }) else {
                 throw PostgresError("42703", "column \"\(name)\" of relation \"\(table.name)\" does not exist")
             }
-            guard !column.isGenerated else { throw PostgresError("42P10", "column \"\(name)\" is a generated column") }
+            // A dump has the values of a column whose expression only SQLite can evaluate.
+            guard !column.isGenerated || currentScope().isDumping else {
+                throw PostgresError("42P10", "column \"\(name)\" is a generated column")
+            }
             return column
         }
     }

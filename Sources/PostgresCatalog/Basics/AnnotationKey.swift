@@ -24,6 +24,8 @@ enum AnnotationKey: String {
     case increment = "pg.increment"
     /// The table id and the column id of OWNED BY.
     case owner = "pg.owner"
+    /// The key of the counter that a sequence had while it was part of a serial column.
+    case inheritedCounter = "pg.inherited_counter"
     case method = "pg.method"
     /// The number of index terms before those of INCLUDE.
     case keyCount = "pg.key_count"
@@ -36,6 +38,13 @@ enum AnnotationKey: String {
     case query = "pg.query"
     /// The relations that a view reads, or the labels of an enumeration.
     case list = "pg.list"
+    /// The columns that a relation had when a view was bound, and those that the view uses. The suffix is its position in `list`.
+    case knownColumns = "pg.known"
+    case usedColumns = "pg.used"
+    /// The tables whose primary key a view needs for GROUP BY.
+    case groupedTables = "pg.grouped"
+    /// The other relations that a view names, such as the sequence of a `nextval`.
+    case namedRelations = "pg.named"
 
     func text(_ position: Int? = nil) -> String { position.map { "\(rawValue).\($0)" } ?? rawValue }
 
@@ -53,6 +62,9 @@ enum AnnotationKey: String {
 extension [Annotation] {
     subscript(key: AnnotationKey, position: Int? = nil) -> String? { self[key: key.text(position)] }
 
+    /// The clauses that give a new object these annotations, each with a leading space.
+    var clauses: String { map { " ANNOTATE \(quotedText($0.key)) \(quotedText($0.value))" }.joined() }
+
     /// Decodes what `AnnotationKey.encode` made.
-    func names(_ key: AnnotationKey) -> [String] { SQLToken.all(in: self[key] ?? "").compactMap(\.name) }
+    func names(_ key: AnnotationKey, _ position: Int? = nil) -> [String] { SQLToken.all(in: self[key, position] ?? "").compactMap(\.name) }
 }

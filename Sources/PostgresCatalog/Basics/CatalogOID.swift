@@ -15,6 +15,7 @@ struct CatalogOID {
     static let defaultTablespace: UInt32 = 1663
     static let (pgType, pgProc, pgClass): (UInt32, UInt32, UInt32) = (1247, 1255, 1259)
     static let (pgAttrdef, pgConstraint, pgNamespace): (UInt32, UInt32, UInt32) = (2604, 2606, 2615)
+    static let pgRewrite: UInt32 = 2618
 
     /// Clients write OIDs into SQL as int4 constants, so they stay below 2^31.
     private static let range: Range<UInt32> = 100_000..<0x7FFF_FFFF

@@ -67,6 +67,7 @@ struct SQLToken {
         }
 
         mutating func next() -> Kind {
+            if ["u&'", "U&'", "u&\"", "U&\""].contains(where: isAt) { offset += 2 }
             let start = offset
             if isAt("\"") { return .quotedName(enclosed(hasEscapes: false)) }
             if isAt("'") || isAt("e'") || isAt("E'") {

@@ -35,7 +35,7 @@ extension CatalogRowSource {
             for column in table.columns {
                 rows.addAttribute(of: table.oid, column.name, number: column.number, type: column.type, isNotNull: column.isNotNull)
                 rows.amend(["atthasdef": column.defaultOID != 0, "attidentity": column.identity, "attcollation": column.collationOID])
-                rows.amend(["attgenerated": column.declared.generated == nil ? "" : "s"])
+                rows.amend(["attgenerated": definitions.showsAsGenerated(column, of: table) ? "s" : ""])
             }
             for index in table.indexes {
                 for (position, term) in index.terms.enumerated() {
@@ -99,7 +99,14 @@ extension CatalogRowSource {
         }
     }
 
-    /// The dependencies through which clients find the sequence of a column and the index of a constraint.
+    /// A view depends on other objects through its rule. OIDs are unique only within a catalogue, so the rule has that of the view.
+    func addRules(to rows: inout SystemRows) {
+        for view in views {
+            rows.add(["oid": view.oid, "rulename": "_RETURN", "ev_class": view.oid, "ev_type": "1", "ev_enabled": "O", "is_instead": true])
+        }
+    }
+
+    /// The dependencies by which pg_dump orders objects, and through which clients find a column's sequence and a constraint's index.
     func addDependencies(to rows: inout SystemRows) {
         let (relation, constraints) = (CatalogOID.pgClass, CatalogOID.pgConstraint)
         func add(_ object: (UInt32, UInt32), on other: (UInt32, UInt32), column: Int = 0, _ kind: String) {
@@ -112,16 +119,26 @@ extension CatalogRowSource {
             add((relation, sequence.oid), on: (relation, owner.tableOID), column: owner.columnNumber, sequence.identity.isEmpty ? "a" : "i")
         }
         for view in views {
-            for table in view.declared.annotations.names(.list).compactMap(catalog.table(named:)) {
-                add((relation, view.oid), on: (relation, table.oid), "n")
+            let definition = ViewBinder(scope: scope, context: context).definition(of: view) ?? ViewDefinition(of: view)
+            let rule = (CatalogOID.pgRewrite, view.oid)
+            add(rule, on: (relation, view.oid), "i")
+            for source in definition.sources {
+                guard let table = catalog.table(named: source.name) else { continue }
+                let numbers = source.usedColumns.compactMap { table.column(named: $0)?.number }
+                for number in numbers.isEmpty ? [0] : numbers { add(rule, on: (relation, table.oid), column: number, "n") }
+                guard definition.groupedTables.containsBytewise(table.name), let key = table.primaryKey else { continue }
+                add(rule, on: (constraints, key.oid), "n")
             }
+            for oid in definition.namedRelations.compactMap(catalog.relationOID(named:)) { add(rule, on: (relation, oid), "n") }
         }
         for table in tables {
             add((relation, table.oid), on: (CatalogOID.pgNamespace, CatalogOID.publicNamespace), "n")
             add((CatalogOID.pgType, table.typeOID), on: (relation, table.oid), "i")
             for column in table.columns where column.defaultOID != 0 {
                 add((CatalogOID.pgAttrdef, column.defaultOID), on: (relation, table.oid), column: column.number, "a")
-                if let sequence = column.sequence { add((CatalogOID.pgAttrdef, column.defaultOID), on: (relation, sequence.oid), "n") }
+                for oid in column.sequence.map({ [$0.oid] }) ?? catalog.relations(inDefaultOf: column) {
+                    add((CatalogOID.pgAttrdef, column.defaultOID), on: (relation, oid), "n")
+                }
             }
             for constraint in catalog.constraints(of: table) {
                 for column in constraint.columns { add((constraints, constraint.oid), on: (relation, table.oid), column: column, "a") }

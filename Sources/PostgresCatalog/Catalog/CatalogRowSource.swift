@@ -25,6 +25,7 @@ struct CatalogRowSource {
         case "pg_index": addIndexes(to: &rows)
         case "pg_constraint": addConstraints(to: &rows)
         case "pg_depend": addDependencies(to: &rows)
+        case "pg_rewrite": addRules(to: &rows)
         case "pg_description": addDescriptions(to: &rows)
         case "pg_type": addTypes(to: &rows)
         case "pg_enum": addLabels(to: &rows)

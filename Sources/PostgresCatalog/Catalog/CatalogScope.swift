@@ -49,6 +49,9 @@ package final class CatalogScope: RelationScope, Sendable {
         }
     }
 
+    /// pg_dump and the scripts that it writes clear the search path. They need definitions that PostgreSQL accepts.
+    package var isDumping: Bool { session.searchPath.allSatisfy(\.isEmpty) }
+
     func isOnPath(_ schema: String) -> Bool { schema == "pg_catalog" || session.searchPath.contains(schema) }
 
     /// The name as SQL text, with its schema if the search path would not find it.
@@ -60,7 +63,7 @@ package final class CatalogScope: RelationScope, Sendable {
         if table.kind == .view {
             let columns = table.columns.map { RelationColumn(name: $0.name, number: $0.number, type: $0.type) }
             return Relation(
-                oid: table.oid, schema: "public", name: table.name, source: .view(table.declared.annotations[.query] ?? ""),
+                oid: table.oid, schema: "public", name: table.name, source: .view(ViewDefinition(of: table).query(in: catalog)),
                 columns: columns)
         }
         var relation = Relation(oid: table.oid, schema: "public", name: table.name, source: .table, columns: table.columns.map(Self.column))

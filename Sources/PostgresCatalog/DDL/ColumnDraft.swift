@@ -89,7 +89,7 @@ struct ColumnDraft {
         if let generated { text += " GENERATED ALWAYS AS (\(generated)) VIRTUAL" }
         if let sqlite = defaultValue?.sqlite { text += " DEFAULT \(sqlite)" }
         text += AnnotationKey.defaultValue.clause(defaultValue?.postgres) + AnnotationKey.declaredDefault.clause(defaultValue?.sqlite)
-        return text + declared.annotations.map { " ANNOTATE \(quotedText($0.key)) \(quotedText($0.value))" }.joined()
+        return text + declared.annotations.clauses
     }
 }
 

@@ -31,7 +31,7 @@ extension DDLTranslator {
         guard !changes.isEmpty else { return }
         guard plan.tag == "ALTER TABLE" else { throw refusal(of: node) }
         var draft = try table(name).declared
-        for action in changes { try alter(&draft, action) }
+        for action in try changeTypes(among: changes, in: &draft) { try alter(&draft, action) }
     }
 
     mutating func alter(_ table: DeclaredTable, column: String? = nil, _ actions: [String]) {
@@ -39,7 +39,7 @@ extension DDLTranslator {
         plan.run("ALTER TABLE \(quoted(table.name)) " + actions.map { prefix + $0 }.joined(separator: ", "))
     }
 
-    private mutating func alter(_ draft: inout DeclaredTable, _ action: ParseNode) throws {
+    mutating func alter(_ draft: inout DeclaredTable, _ action: ParseNode) throws {
         let (kind, name, table) = (action.string("subtype") ?? "AT_AddColumn", action.string("name") ?? "", CatalogTable(draft: draft))
         let cascades = action.string("behavior") == "DROP_CASCADE"
         switch kind {
@@ -51,9 +51,12 @@ extension DDLTranslator {
             }
             let views = views(using: column, of: table)
             try dropDependents(views + dependentViews(of: views), of: "column \(name) of table \(table.name)", cascades: cascades)
+            try bindViews(reading: table)
+            try dropSequences(ownedBy: column, of: table, cascades: cascades)
             alter(draft, ["DROP COLUMN \(quoted(column.name))\(cascades ? " CASCADE" : "")"])
             draft.columns.removeAll { $0.id === column.declared.id }
             draft.constraints.removeAll { $0.columns.containsBytewise(column.declared.id) }
+            draft.indexes.removeAll { $0.columns.containsBytewise(column.declared.id) }
         case "AT_AddConstraint":
             let definition = try definition(of: ConstraintDraft(action.child("def")), in: &draft)
             alter(draft, ["ADD " + definition])
@@ -63,6 +66,7 @@ extension DDLTranslator {
                 return try plan.fail("42704", message, unless: action.flag("missing_ok"))
             }
             if constraint.indexOID != 0 { try dropForeignKeys(using: name, of: table, cascades: cascades) }
+            if constraint.typeCode == "p" { try dropViews(groupingBy: constraint, of: table, cascades: cascades) }
             alter(draft, ["DROP CONSTRAINT " + quoted(name)])
             draft.constraints.removeAll { $0.name === name }
             droppedNames.insert(folded(name))
@@ -89,6 +93,7 @@ extension DDLTranslator {
             return try plan.fail(
                 "42701", "column \"\(name)\" of relation \"\(draft.name)\" already exists", unless: action.flag("missing_ok"))
         }
+        try bindViews(reading: table(["public", draft.name]))
         let column = try draftColumn(action.child("def"), table: draft.name)
         draft.columns.append(column.declared)
         if column.needsBackfill {
@@ -129,11 +134,14 @@ extension DDLTranslator {
             }
             let draft = try action.node("def").flatMap { try draftDefault($0, column: column.name, type: column.type) }
             if let sequence = column.sequence,
-                draft?.postgres == "nextval(\(quotedText(PostgresIdentifier.quoted(sequence.name)))::regclass)"
+                draft?.postgres == "nextval(\(quotedText("public." + PostgresIdentifier.quoted(sequence.name)))::regclass)"
             {
                 break
             }
-            if column.sequence != nil { dropSequence() }
+            if let sequence = column.sequence {
+                detach(sequence, from: column, of: table)
+                dropSequence()
+            }
             actions += DefaultDraft.actions(draft)
             declared.defaultSQL = draft?.sqlite
             declared.annotations[key: AnnotationKey.defaultValue.rawValue] = draft?.postgres
@@ -209,7 +217,7 @@ extension DDLTranslator {
                     "42804", "column \"\(column.name)\" cannot be cast automatically to type \(type)",
                     hint: "You might need to specify \"USING \(PostgresIdentifier.quoted(column.name))::\(type.sqlName)\".")
             }
-            let printer = ExpressionPrinter(library: scope.library, context: context, column: table.column(named:))
+            let printer = printer(of: table)
             let (name, own, other) = (quoted(table.name), quoted(column.name), quoted(Self.conversionColumn))
             alter(table.declared, ["ADD COLUMN " + target.sql()])
             plan.steps.append(.postgres("UPDATE public.\(name) SET \(other) = \(try using.map { try printer.text($0, as: type) } ?? own)"))
@@ -224,7 +232,7 @@ extension DDLTranslator {
     }
 
     /// Whether every stored value of the old type is also the stored form of the same value in the new type.
-    private static func keepsValues(from column: CatalogColumn, to new: PostgresType, declaredAs declaration: String) -> Bool {
+    static func keepsValues(from column: CatalogColumn, to new: PostgresType, declaredAs declaration: String) -> Bool {
         let old = column.type
         guard Affinity(declaredType: column.declared.type, strict: false) == Affinity(declaredType: declaration, strict: false) else {
             return false

@@ -154,29 +154,9 @@ extension DDLTranslator {
 
     // MARK: Objects that are stored as empty tables
 
-    private mutating func createObject(_ kind: CatalogTable.Kind, _ name: String, columns: [ColumnDraft] = [], annotations: String) {
+    mutating func createObject(_ kind: CatalogTable.Kind, _ name: String, columns: [ColumnDraft] = [], annotations: String) {
         let definitions = columns.isEmpty ? "unused INTEGER" : columns.map { $0.sql() }.joined(separator: ", ")
         plan.run("CREATE TABLE \(quoted(kind.prefix + name)) (\(definitions))" + AnnotationKey.kind.clause(kind.rawValue) + annotations)
-    }
-
-    /// Adds the schema to the names of relations, so that a view does not depend on the search path, and returns those names.
-    private func qualifyingRelations(in query: String) throws -> (text: String, reads: [String]) {
-        var (relations, commonTables): ([ParseNode], Set<String>) = ([], [])
-        _ = try ParseTree(query).statements.first?.node.contains { node in
-            if let name = node.string("ctename") { commonTables.insert(name) }
-            if node.has("relname") { relations.append(node) }
-            return false
-        }
-        var (source, text, copied, reads): ([UInt8], [UInt8], Int, [String]) = (Array(query.utf8), [], 0, [])
-        for relation in relations.sorted(by: { $0.location ?? 0 < $1.location ?? 0 }) {
-            guard case .table(let table)? = try? object(parts(relation)) else { continue }
-            if !reads.containsBytewise(table.name) { reads.append(table.name) }
-            guard let start = relation.location, !relation.has("schemaname"), !commonTables.contains(parts(relation)[0]) else { continue }
-            text += source[copied..<start] + "public.".utf8
-            copied = start
-        }
-        source.replaceSubrange(0..<copied, with: text)
-        return (String(decoding: source, as: UTF8.self), reads)
     }
 
     mutating func createView(_ node: ParseNode) throws {
@@ -188,9 +168,10 @@ extension DDLTranslator {
         }
         plan.tag = "CREATE VIEW"
         let (name, query) = (try newName(node.child("view")), try node.child("query"))
-        let columns = try columns(of: query, named: node.strings("aliases"))
+        var columns = try columns(of: query, named: node.strings("aliases"))
         _ = try draftTable(name, columns)
-        let (text, reads) = try qualifyingRelations(in: queryAfterAs())
+        let definition = try viewBinder.bind(queryAfterAs())
+        let reads = definition.sources.map(\.name)
         var comment: String?
         if node.flag("replace"), let old = catalog.table(named: name) {
             guard old.kind == .view else { throw wrongKind([name], "a view") }
@@ -203,10 +184,12 @@ extension DDLTranslator {
             }
             plan.run("DROP TABLE \(quoted(old.declared.name))")
             comment = old.comment
+            for column in old.columns { columns[column.number - 1].annotate(.comment, column.declared.annotations[.comment]) }
+            if columns.count > kept.count { try bindViews(reading: old) }
         } else {
             _ = try reserve(name)
         }
-        let annotations = AnnotationKey.query.clause(text) + AnnotationKey.list.clause(AnnotationKey.encode(reads))
+        let annotations = definition.annotations.clauses
         createObject(.view, name, columns: columns, annotations: annotations + AnnotationKey.comment.clause(comment))
     }
 

@@ -110,7 +110,7 @@ extension DDLTranslator {
     func draftDefault(_ expression: ParseNode, column: String, type: PostgresType) throws -> DefaultDraft? {
         let constant = try translator.constantDefault(expression, column: column, type: type)
         if constant == .null { return nil }
-        let text = try ExpressionPrinter(library: scope.library, context: context).text(expression, as: type)
+        let text = try printer().text(expression, as: type)
         guard let constant else {
             return DefaultDraft(postgres: text, sqlite: DefaultDraft.equivalent(of: text, for: type), isConstant: false)
         }
@@ -122,9 +122,12 @@ extension DDLTranslator {
     func stored(_ expression: ParseNode, of table: CatalogTable, as type: PostgresType? = nil) throws -> (sqlite: String, postgres: String)
     {
         let sql = try translator.storedExpression(expression, of: scope.relation(table), as: type).sql
-        return (
-            sql, try ExpressionPrinter(library: scope.library, context: context, column: table.column(named:)).text(expression, as: type)
-        )
+        return (sql, try printer(of: table).text(expression, as: type))
+    }
+
+    /// Its constants mean the same in every session.
+    func printer(of table: CatalogTable? = nil) -> ExpressionPrinter {
+        ExpressionPrinter(library: scope.library, context: context, output: scope.searching([]).plainContext()) { table?.column(named: $0) }
     }
 
     /// The columns that SQLite texts use, in the order of their first use.

@@ -37,6 +37,13 @@ extension DDLTranslator {
 
     private mutating func drop(_ tables: [CatalogTable], noun: String, cascades: Bool) throws {
         try dropDependents(dependentViews(of: tables), of: "\(noun) \(tables.map(\.name).joined(separator: ", "))", cascades: cascades)
+        for table in tables {
+            for oid in [table.oid] + catalog.sequences.filter({ $0.owner?.tableOID == table.oid }).map(\.oid) {
+                try dropDependents(naming: oid, of: "\(noun) \(table.name)", cascades: cascades) { other, _ in
+                    tables.contains { $0 === other }
+                }
+            }
+        }
         var remaining = tables
         func children(_ table: CatalogTable, among others: [CatalogTable]) -> Bool {
             catalog.children(of: table).contains { child in child !== table && others.contains { $0 === child } }
@@ -58,15 +65,10 @@ extension DDLTranslator {
 
     private mutating func drop(_ sequence: CatalogSequence, cascades: Bool) throws {
         let (storage, owner) = try storage(of: sequence)
+        try dropDependents(naming: sequence.oid, of: "sequence \(sequence.name)", cascades: cascades)
         if let owner {
             guard cascades, sequence.identity.isEmpty else { throw dependency(of: "sequence \(sequence.name)", "column \(owner)") }
             return alter(storage, column: owner, [AnnotationKey.identity, .sequence, .start, .increment].map { $0.action(nil) })
-        }
-        for (table, column) in defaults(calling: sequence) {
-            guard cascades else {
-                throw dependency(of: "sequence \(sequence.name)", "the default of column \(column) of table \(table.name)")
-            }
-            alter(table, column: column, DefaultDraft.actions(nil))
         }
         plan.run("DROP TABLE " + quoted(storage.name))
     }
@@ -79,7 +81,7 @@ extension DDLTranslator {
 
     // MARK: Dependencies
 
-    private func dependency(of object: String, _ dependent: String) -> PostgresError {
+    func dependency(of object: String, _ dependent: String) -> PostgresError {
         PostgresError(
             "2BP01", "cannot drop \(object) because other objects depend on it", detail: "\(dependent) depends on \(object)",
             hint: "Use DROP ... CASCADE to drop the dependent objects too.")
@@ -93,21 +95,6 @@ extension DDLTranslator {
             position += 1
         }
         return Array(found.dropFirst(relations.count))
-    }
-
-    /// The views that may use a column. A view is stored as text, so any mention of the name counts, and so does `*`.
-    func views(using column: CatalogColumn, of table: CatalogTable) -> [CatalogTable] {
-        catalog.views(reading: table.name).filter { view in
-            let query = (try? ParseTree(view.declared.annotations[.query] ?? ""))?.statements.first?.node
-            return query?.contains { $0.kind == "A_Star" || $0.flag("isNatural") || $0.stringValue === column.name } ?? true
-        }
-    }
-
-    private func defaults(calling sequence: CatalogSequence) -> [(table: DeclaredTable, column: String)] {
-        let calls = ["", "public."].map { "nextval(\(quotedText($0 + PostgresIdentifier.quoted(sequence.name)))::regclass)" }
-        return catalog.tables.flatMap { table in
-            table.columns.filter { calls.contains($0.recordedDefault ?? "") }.map { (table.declared, $0.name) }
-        }
     }
 
     mutating func dropDependents(_ views: [CatalogTable], of object: String, cascades: Bool) throws {
@@ -146,10 +133,11 @@ extension DDLTranslator {
         case ("COLUMN", .table(let table)):
             let column = try column(old, of: table)
             try refuse(views(using: column, of: table))
+            try bindViews(reading: table)
             alter(table.declared, ["RENAME COLUMN \(quoted(column.name)) TO \(quoted(new))"])
         case ("TABCONSTRAINT", .table(let table)): try renameConstraint(old, of: table, to: new)
         case ("TABLE", .table(let table)), ("VIEW", .table(let table)):
-            try refuse(catalog.views(reading: table.name))
+            try refuse(catalog.views(reading: table.name) + views(naming: table.oid))
             if folded(new) !== folded(table.name) { _ = try reserve(new) }
             alter(table.declared, ["RENAME TO " + quoted(table.kind.prefix + new)])
         case ("INDEX", .index(let index, let table)), ("TABLE", .index(let index, let table)):
@@ -157,7 +145,8 @@ extension DDLTranslator {
             _ = try reserve(new)
             plan.run("ALTER INDEX \(quoted(index.name)) RENAME TO \(quoted(new))")
         case ("SEQUENCE", .sequence(let sequence)), ("TABLE", .sequence(let sequence)):
-            guard defaults(calling: sequence).isEmpty else { throw node.unsupported("renaming a sequence that a default names") }
+            try refuse(views(naming: sequence.oid))
+            guard defaults(naming: sequence.oid).isEmpty else { throw node.unsupported("renaming a sequence that a default names") }
             _ = try reserve(new)
             let (table, column) = try storage(of: sequence)
             let action = column == nil ? "RENAME TO " + quoted(CatalogTable.Kind.sequence.prefix + new) : AnnotationKey.sequence.action(new)

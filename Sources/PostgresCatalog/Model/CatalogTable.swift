@@ -9,11 +9,17 @@ struct CatalogExpression: Sendable {
     var text: String
     /// The ids of the columns by the names that `text` uses, if those may have been renamed.
     var columnIDs: BytewiseDictionary<String> = [:]
+    /// Set if the expression was declared in SQLite's dialect.
+    var sqlite: DeclaredExpression?
+    var isCheck = false
 
     /// Prefers the annotation to the SQLite text. `columns` are the ids of all columns that the object uses, in the order of its text.
     init(_ annotated: String?, or expression: DeclaredExpression, of table: DeclaredTable, _ annotations: [Annotation], columns: [String]) {
         text = annotated ?? table.sql(of: expression)
-        guard annotated != nil else { return }
+        guard annotated != nil else {
+            sqlite = expression
+            return
+        }
         var seen: BytewiseSet = []
         for (name, id) in zip(annotations.names(.columns), columns.filter { seen.insert($0).inserted }) { columnIDs[name] = id }
     }
@@ -136,6 +142,13 @@ final class CatalogTable: Sendable {
         columns.first { $0.name === name } ?? columns.first { $0.declared.annotations[.type] == nil && folded($0.name) === folded(name) }
     }
 
+    func generation(of column: CatalogColumn) -> CatalogExpression? {
+        let annotations = column.declared.annotations
+        return column.declared.generated.map {
+            CatalogExpression(annotations[.expression], or: $0.expression, of: declared, annotations, columns: $0.expression.columns)
+        }
+    }
+
     func column(id: String) -> CatalogColumn? { columns.first { $0.declared.id === id } }
     func column(number: Int) -> CatalogColumn? { number >= 1 && number <= columns.count ? columns[number - 1] : nil }
     func names(of numbers: [Int]) -> [String] { numbers.compactMap { column(number: $0)?.name } }
@@ -209,7 +222,9 @@ final class CatalogTable: Sendable {
             case .unique: kind = .unique
             case .foreignKey(let key): kind = .foreignKey(key)
             case .check(let check):
-                kind = .check(CatalogExpression(annotations[.expression], or: check, of: table, annotations, columns: check.columns))
+                var expression = CatalogExpression(annotations[.expression], or: check, of: table, annotations, columns: check.columns)
+                expression.isCheck = true
+                kind = .check(expression)
                 var seen: Set<Int> = []
                 columns = columns.filter { seen.insert($0).inserted }
             }

@@ -10,6 +10,8 @@ struct ExpressionPrinter {
     let context: FunctionContext
     /// Leaves out the parentheses that precedence makes unnecessary.
     var isPretty = false
+    /// The context in which constants are printed, if that is not the one in which they are read.
+    var output: FunctionContext?
     var column: (String) -> CatalogColumn? = { _ in nil }
 
     private enum Level: Comparable { case or, and, not, operation, sum, product, atom }
@@ -81,7 +83,10 @@ struct ExpressionPrinter {
     private func constant(_ literal: String?, _ type: PostgresType) -> Printed {
         let name = Self.name(of: type)
         guard var text = literal else { return Printed(text: "NULL::\(name)", type: type) }
-        if type.kind != .objectName, let bytes = try? type.text(type.parse(text: Array(text.utf8), context), context) {
+        // Release 0.5.0 stored the name of a sequence without its schema.
+        let spellings = type == .regclass ? [text, "public." + text] : type.kind == .objectName ? [] : [text]
+        let values = spellings.compactMap { try? type.parse(text: Array($0.utf8), context) }
+        if let value = values.first, let bytes = try? type.text(value, output ?? context) {
             text = String(decoding: bytes, as: UTF8.self)
         }
         if type == .bool, text == "t" || text == "f" { return Printed(text: text == "t" ? "true" : "false", type: type) }

@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaHost
+import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
 import PatinaSchema
@@ -75,6 +76,9 @@ package final class SchemaCatalog: Sendable {
         if ids.count == 2, let owner = tables[ids[0]], let column = owner.column(id: ids[1]) {
             sequence.owner = .init(tableOID: owner.oid, table: owner.name, column: column.name, columnNumber: column.number)
         }
+        if let key = annotations[.inheritedCounter], key.utf8.count == sequence.key.utf8.count, key.allSatisfy(\.isHexDigit) {
+            sequence.key = key
+        }
         sequence.comment = table.comment
         return sequence
     }
@@ -100,6 +104,15 @@ package final class SchemaCatalog: Sendable {
     /// The views that read this table or view.
     func views(reading name: String) -> [CatalogTable] {
         tables.filter { $0.kind == .view && $0.declared.annotations.names(.list).containsBytewise(name) }
+    }
+
+    /// The OIDs of the relations that a column's default names in `regclass` constants.
+    func relations(inDefaultOf column: CatalogColumn) -> [UInt32] {
+        guard let text = column.recordedDefault, text.containsBytes(of: "::regclass") else { return [] }
+        return ((try? ParseTree.expression(text))?.subtree ?? []).compactMap { node in
+            guard node.node("typeName")?.strings("names").last == "regclass", let name = node.node("arg")?.stringValue else { return nil }
+            return (try? PostgresName.parts(of: name))?.last.flatMap(relationOID(named:))
+        }
     }
 
     /// The table and the key that a foreign key refers to, or nil if the client may not see that table.

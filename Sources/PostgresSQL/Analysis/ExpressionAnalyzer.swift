@@ -103,6 +103,7 @@ struct ExpressionAnalyzer {
             if ["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) { throw node.unsupported("the system column \(name)") }
             throw failure("42703", "column \(label) does not exist", at: node.position)
         }
+        translation.bind(node, to: found, in: level)
         return SelectPlan.Output(name: name, term: level.use(found.term, at: node.position), origin: found.origin)
     }
 
@@ -133,6 +134,7 @@ struct ExpressionAnalyzer {
             throw failure("42601", "SELECT * with no tables specified is not valid", at: node.position)
         }
         let entries = names.isEmpty ? level.entries.filter { !$0.needsQualifier } : [try level.entry(qualifiedBy: names, at: node.position)]
+        translation.bind(star: node, to: entries, in: level)
         return entries.flatMap(\.visibleColumns).map {
             SelectPlan.Output(name: $0.name, term: level.use($0.term, at: node.position), origin: $0.origin)
         }

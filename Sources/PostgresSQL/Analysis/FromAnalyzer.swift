@@ -146,7 +146,7 @@ struct FromAnalyzer {
     }
 
     private func entry(_ name: String?, _ outputs: [SelectPlan.Output]) -> RangeEntry {
-        RangeEntry(name: name, columns: outputs.map { RangeEntry.Column(name: $0.name, term: $0.term, origin: $0.origin) })
+        RangeEntry(name: name, columns: outputs.map { RangeEntry.Column(name: $0.name, term: $0.term, origin: $0.origin) }, isQuery: true)
     }
 
     /// Applies an `Alias` node, which may also rename the first columns.
@@ -250,6 +250,7 @@ struct FromAnalyzer {
         let rightNames = rightColumns.map(\.name)
         for name in node.flag("isNatural") ? leftColumns.map(\.name).filter(rightNames.containsBytewise) : node.strings("usingClause") {
             let pair = [try take(name, from: &leftColumns, side: "left"), try take(name, from: &rightColumns, side: "right")]
+            translation.bind(used: pair)
             let values = try translation.unify(pair.map(\.term), construct: "JOIN/USING")
             conditions.append(try expressions.apply("=", pair[0].term, pair[1].term, at: nil))
             var column = pair[kind == "RIGHT" ? 1 : 0]

@@ -26,6 +26,8 @@ struct RangeEntry {
     var isOptional = false
     /// A column that is NULL only if the item has no row.
     var presence: Term?
+    /// Whether the item is a subquery or a query of WITH.
+    var isQuery = false
 
     var visibleColumns: [Column] { columns.filter { !$0.isSystem } }
 

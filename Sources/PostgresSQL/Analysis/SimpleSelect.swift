@@ -98,7 +98,9 @@ struct SimpleSelect {
         switch term.kind {
         case .aggregate: return
         case .column(let column):
-            if !column.primaryKey.isEmpty, column.primaryKey.allSatisfy({ key in groups.contains { $0.column?.sql === key } }) { return }
+            if !column.primaryKey.isEmpty, column.primaryKey.allSatisfy({ key in groups.contains { $0.column?.sql === key } }) {
+                return translation.bind(grouped: term, in: level)
+            }
             let names = level.entries.lazy.compactMap { entry in
                 entry.columns.first { $0.term.matches(term) }.map { "\(entry.name ?? "").\($0.name)" }
             }

@@ -53,6 +53,8 @@ final class Translation {
     var volatileUses = 0
     var catalogUses: [CatalogUse] = []
     var locksRows = false
+    /// Nil unless they are to be recorded.
+    var bindings: QueryBindings?
     /// Whether the statement keeps state in the function context, which each execution has to reset first.
     var keepsState = false
     var (viewDepth, viewUses) = (0, 0)
@@ -87,6 +89,7 @@ final class Translation {
             throw failure("42P01", "relation \"\(schema.map { $0 + "." } ?? "")\(name)\" does not exist", at: node.position)
         }
         if case .table = relation.source { tables.append(relation.name) }
+        bind(node, to: relation)
         return relation
     }
 
@@ -110,7 +113,7 @@ extension Translation {
     /// Returns nil if PostgreSQL has no cast in this context. An untyped literal is parsed, and an untyped parameter takes the type.
     func cast(_ term: Term, to target: PostgresType, _ context: PostgresCast.Context) throws -> Term? {
         if [PostgresType.any, .unknown, .anyelement, .anynonarray, .anyarray].contains(target) { return try typed(term) }
-        let source = term.isUntyped ? try giveType(target.base, to: term) : term
+        let source = term.isUntyped ? bind(constant: try giveType(target.base, to: term)) : term
         if source.type.oid == target.oid, target.typmod < 0 || target.typmod == source.type.typmod {
             return source.type == target ? source : source.with(type: target)
         }

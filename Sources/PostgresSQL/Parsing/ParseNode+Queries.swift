@@ -9,6 +9,16 @@ extension ParseNode {
         return nil
     }
 
+    /// This node and all below it.
+    package var subtree: [ParseNode] {
+        var (nodes, next) = ([self], 0)
+        while next < nodes.count {
+            nodes += nodes[next].children
+            next += 1
+        }
+        return nodes
+    }
+
     var hasWriteInWith: Bool { node("withClause")?.nodes("ctes").contains { $0.node("ctequery")?.kind != "SelectStmt" } ?? false }
 
     func mentionsTable(_ name: String) -> Bool {

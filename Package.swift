@@ -175,7 +175,7 @@ let package = Package(
                 "PatinaProtocol", "PatinaHost", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient",
                 "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
-                "PatinaTrust",
+                "PatinaTrust", "PatinaPostgres",
                 "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),

@@ -53,14 +53,17 @@ package struct Translator {
 
     /// Translates a check, an index expression or a generated column to plain SQLite over the stored values of the table's columns.
     /// - Parameter type: The type to which the result is assigned, if any.
+    /// - Returns: No SQL if SQLite lacks a function. `isExact` says whether it has PostgreSQL's results and errors for all values.
     package func storedExpression(
         _ expression: ParseNode, of table: Relation, as type: PostgresType? = nil
-    ) throws -> (sql: String, type: PostgresType) {
+    ) throws -> (sql: String?, isExact: Bool, type: PostgresType) {
         let (translation, level) = (Translation(scope: scope, context: context, parameterTypes: nil), QueryLevel(parent: nil))
         level.entries = [FromAnalyzer.entry(for: table, qualifier: nil, depth: 0)]
         var term = try ExpressionAnalyzer(translation: translation, level: level, clause: ExpressionAnalyzer.storedClause).term(expression)
         term = try type.map { try translation.argument(term, of: "the expression", as: $0) } ?? translation.typed(term)
-        return (try StoredExpressionEmitter(position: expression.start).sql(term), term.type)
+        let sql = try? StoredExpressionEmitter(position: expression.start).sql(term)
+        // SQLite's numbers have no scale, and a `real` is stored in its shortest decimal form.
+        return (sql, sql != nil && term.isExactInSQLite && term.type.kind != .numeric && term.type != .float4, term.type)
     }
 
     package func bindings(of query: ParseNode) throws -> QueryBindings {

@@ -12,6 +12,18 @@ package struct StoreMigrations {
         nonmutating set { replica.shared.support = newValue }
     }
 
+    /// Whether the other hosts have `MemberFeatures.storedExpressions`. The engine sets it.
+    package var expressionSupport: MigrationSupport {
+        get { replica.shared.expressionSupport }
+        nonmutating set { replica.noteExpressionSupport(newValue) }
+    }
+
+    /// Whether DDL may use `ExpressionFunctions`.
+    package func allowsExpressionFunctions() throws(StoreError) -> Bool {
+        guard ExpressionFunctions.areProvided else { return false }
+        return try replica.allowsExpressionFunctions()
+    }
+
     /// Without one, migrations take no lease.
     package var broker: MigrationClaim.Broker? {
         get { replica.shared.broker }

@@ -3,6 +3,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaLive
+import PatinaPostgres
 
 /// The entry point: parses the command line, runs the command, and converts errors to a message and an exit code.
 @main
@@ -14,6 +15,8 @@ enum Main {
         // This unblocks signals, so pending ones are delivered here.
         InheritedState.reset()
         Scheduling.prepareIfLiveAgent()
+        // Any command may open a database whose schema calls them.
+        StoredExpressions.provide()
         let isCorrosion = Dialect.current == .corrosion
         let style: ParsingStyle = isCorrosion ? .clap(name: "corrosion", version: "corrosion \(Version.corrosion)") : .own
         let heading = isCorrosion ? "" : "error: "

@@ -115,17 +115,22 @@ import Testing
         "name = ANY(ARRAY['bob'])", "length(name) % 2 = id - 1", "coalesce(active, born IS NULL)",
     ])
     func storedExpressionsMeanTheSameInPlainSQLite(text: String) throws {
-        let plain = try database.translator.storedExpression(ParseTree.expression(text), of: database.relations[0], as: .bool).sql
+        let stored = try database.translator.storedExpression(ParseTree.expression(text), of: database.relations[0], as: .bool)
+        let plain = try #require(stored.sql)
         let expected = try database.rows(database.translate("SELECT sum(1 << id::int) FROM people WHERE \(text)"))
         #expect(!plain.contains("patina"))
         #expect([[.integer(try database.connection.integer("SELECT sum(1 << id) FROM people WHERE \(plain)"))]] == expected)
     }
 
-    @Test(arguments: ["name ~ 'a'", "born < now()", "id / age > 1", "id IN (SELECT 1)"])
-    func storedExpressionsThatNeedTheHostAreRefused(text: String) {
-        let error = #expect(throws: PostgresError.self) {
-            try database.translator.storedExpression(ParseTree.expression(text), of: database.relations[0], as: .bool)
-        }
+    @Test(arguments: ["name ~ 'a'", "born < '2000-01-01'", "id / age > 1", "age + 1 > 0", "age / -1 > 0", "lower(name) = 'a'"])
+    func storedExpressionsThatNeedThePortsFunctionsAreNotExact(text: String) throws {
+        let stored = try database.translator.storedExpression(ParseTree.expression(text), of: database.relations[0], as: .bool)
+        #expect(!stored.isExact)
+    }
+
+    @Test(arguments: ["date -> boolean: c1 < now()", "integer -> boolean: c1 IN (SELECT 1)", "text -> key: c1::date", "text: c1", ""])
+    func storedExpressionsThatAreMutableOrMalformedAreRefused(text: String) {
+        let error = #expect(throws: PostgresError.self) { _ = try CompiledExpression(ExpressionDefinition(decoding: text)) }
         #expect(error?.code == "0A000")
     }
 }

@@ -19,16 +19,18 @@ STATEMENTS = (VECTORS / "ddl.sql").read_text().splitlines()
 KEYS = "CREATE TABLE small (id serial PRIMARY KEY, a int); CREATE TABLE big (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, a int)"
 
 
+def answer(connection: Connection, sql: str) -> list[Any]:
+    connection.send({"t": "Query", "sql": sql})
+    messages = [message for message in connection.take_until_ready() if message["t"] in ("DataRow", "CommandComplete", "ErrorResponse")]
+    return [message["fields"]["C"] if "fields" in message else message.get("tag") or message["values"] for message in messages]
+
+
 def answers(port: int, user: str = "app", database: str = "shop") -> list[list[Any]]:
     """The rows, tags and SQLSTATEs that each line of ddl.sql produces."""
     connection = Connection(port)
     connection.send({"t": "StartupMessage", "version": "3.0", "params": {"user": user, "database": database, "TimeZone": "UTC"}})
     connection.take_until_ready()
-    results = []
-    for sql in STATEMENTS:
-        connection.send({"t": "Query", "sql": sql})
-        messages = [message for message in connection.take_until_ready() if message["t"] in ("DataRow", "CommandComplete", "ErrorResponse")]
-        results.append([message["fields"]["C"] if "fields" in message else message.get("tag") or message["values"] for message in messages])
+    results = [answer(connection, sql) for sql in STATEMENTS]
     connection.close()
     return results
 

@@ -24,6 +24,7 @@ import discovery  # noqa: E402
 import regions  # noqa: E402
 import schema_changes  # noqa: E402
 import shared_schema  # noqa: E402
+import stored_expressions  # noqa: E402
 from harness import Agent, Failure, Workspace, check, check_equal, run, wait_until  # noqa: E402
 
 SCHEMA = """
@@ -385,7 +386,7 @@ def main():
     parser.add_argument("--keep", action="store_true", help="keep the directories of the clusters")
     stories = [rolling_upgrade, move_to_shared_schema, mixed_clusters, old_joins_new, discovery.services_in_rolling_upgrade,
                discovery.health_in_mixed_clusters, discovery.services_by_snapshot, schema_changes.schema_files_in_rolling_upgrade,
-               schema_changes.shared_schema_in_rolling_upgrade, not_slower]
+               schema_changes.shared_schema_in_rolling_upgrade, stored_expressions.stored_expressions_in_rolling_upgrade, not_slower]
     parser.add_argument("--only", choices=[story.__name__ for story in stories], help="run this one alone")
     arguments = parser.parse_args()
     named = pathlib.Path(arguments.previous)
@@ -394,6 +395,7 @@ def main():
 
     if not has_shared_schema(old):
         stories.remove(schema_changes.shared_schema_in_rolling_upgrade)
+        stories.remove(stored_expressions.stored_expressions_in_rolling_upgrade)
 
     failed = 0
     stories = [story for story in stories if arguments.only in (None, story.__name__)]

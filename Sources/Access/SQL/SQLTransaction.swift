@@ -50,6 +50,8 @@ package struct SessionSchema: Sendable {
     package var declared: DeclaredSchema
     /// DDL is possible, because the schema is shared.
     package var isShared: Bool
+    /// Every host can evaluate `ExpressionFunctions`, so new definitions may use them.
+    package var allowsExpressionFunctions = false
     /// Grows with each migration of another host that this node has applied, and with each of its own that converts a column.
     package var migrations: UInt64 = 0
 

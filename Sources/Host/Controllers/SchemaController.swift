@@ -31,6 +31,8 @@ package final class SchemaController: Controller {
     private var isBehind = false
     /// The last value of `Store.migrations.support`.
     private var support = MigrationSupport.complete
+    /// The last value of `Store.migrations.expressionSupport`.
+    private var expressionSupport = MigrationSupport.complete
 
     /// - Parameter hasAppliedFiles: false if the schema files were left until the node knows that its cluster has no shared schema.
     init(isEnabled: Bool, hasAppliedFiles: Bool) { (self.isEnabled, self.hasAppliedFiles) = (isEnabled, hasAppliedFiles) }
@@ -52,6 +54,7 @@ package final class SchemaController: Controller {
         case .started:
             noteLag(in: context)
             note(.unknown, in: context)
+            note(expressions: .unknown, in: context)
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
@@ -86,6 +89,7 @@ package final class SchemaController: Controller {
             peers: context.schemaPeers())
         let reason = context.removalProblem == nil ? gate.refusal : "this host was removed from the cluster: change the schema on a member"
         note(context.settings.mutant == .migrationsSplit ? .lacking : gate.migrationSupport, in: context)
+        note(expressions: gate.support(for: .storedExpressions), in: context)
         let isReadyToSeed = !summary.isShared && readiness.hasSynced && readiness.isCurrent
         if isReadyToSeed, !isWorking, context.now >= retryAt ?? context.now,
             !hasAppliedFiles || (reason == nil && failure?.subject != Symptom.schemaFilesSubject)
@@ -96,7 +100,7 @@ package final class SchemaController: Controller {
         noteLag(in: context)
         if summary.isShared { failure = nil }
         // Health reports and removals change the decision too, and arrive without notice.
-        guard !summary.isShared || reason != nil else { return }
+        guard !summary.isShared || reason != nil || expressionSupport != .complete else { return }
         context.wake(self, at: context.now + Self.unseededInterval + .milliseconds(gate.peers.count))
     }
 
@@ -111,6 +115,12 @@ package final class SchemaController: Controller {
         guard new != support else { return }
         support = new
         context.write(.urgent) { store, _ in store.migrations.support = new }
+    }
+
+    private func note(expressions new: MigrationSupport, in context: any ControllerContext) {
+        guard new != expressionSupport, context.settings.attributes.features.contains(.storedExpressions) else { return }
+        expressionSupport = new
+        context.write(.urgent) { store, _ in store.migrations.expressionSupport = new }
     }
 
     private func refuse(_ reason: String?, in context: any ControllerContext) {

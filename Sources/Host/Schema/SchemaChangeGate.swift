@@ -57,8 +57,10 @@ struct SchemaChangeGate {
         return reports.count == peers.count ? 1 : 2
     }
 
-    var migrationSupport: MigrationSupport {
-        let others = peers.filter { !$0.features.contains(.migrations) }
+    var migrationSupport: MigrationSupport { support(for: .migrations) }
+
+    func support(for feature: MemberFeatures) -> MigrationSupport {
+        let others = peers.filter { !$0.features.contains(feature) }
         return others.isEmpty ? .complete : others.allSatisfy(\.features.isEmpty) ? .unknown : .lacking
     }
 

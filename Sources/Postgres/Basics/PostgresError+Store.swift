@@ -15,6 +15,8 @@ extension PostgresError {
     init(_ error: any Error, schema: @autoclosure () -> DeclaredSchema? = nil) {
         if let error = error as? PostgresError {
             self = error
+        } else if let failure = (error as? StoreError).flatMap({ ExpressionFunctions.Failure($0) }) {
+            self.init(failure.code, failure.message)
         } else if let error = error as? StoreError {
             self = error.detail.map { Self.describe($0, error.description, schema()) } ?? .init(Self.state(of: error), error.description)
         } else {

@@ -54,6 +54,8 @@ extension PostgresSession {
         session.mayChangeSchema = mayChangeSchema
         session.sequences = sequences
         session.sessionRows = { [weak self] in self?.rows(ofView: $0) ?? [] }
+        session.allowsExpressionFunctions = schema.allowsExpressionFunctions
+        session.checkExpression = { try StoredExpressions.check($0) }
         session.library = Self.library
         let scope = CatalogScope(shared.catalog(of: schema, for: rights), session)
         scope.install(in: context)

@@ -78,6 +78,7 @@ package final class CatalogScope: RelationScope, Sendable {
             let (names, isPhysical) = (table.names(of: index.terms.map(\.column)), index.isPrimary && !table.declared.hasHiddenKey)
             relation.keys.append(Relation.Key(name: index.name, columns: names, isPrimary: index.isPrimary, isPhysical: isPhysical))
         }
+        relation.indexedExpressions = table.indexedExpressions
         relation.referencingTables = catalog.children(of: table).map(\.name)
         return relation
     }

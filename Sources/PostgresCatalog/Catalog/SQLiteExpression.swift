@@ -35,25 +35,27 @@ struct SQLiteExpression {
             return Self.respelled(parts.joined(), isCheck: isCheck)
         }
         if type == .bool { candidates += candidates.map { "(\($0)) <> 0" } }
-        return firstValid(candidates, in: table, as: type) { _ = try $0.storedExpression($1, of: scope.relation(table), as: type) }
+        return firstValid(candidates, in: table, as: type) {
+            _ = try StoredExpressionWriter(scope: scope, context: $0, table: table).sql($1, as: type, isCheck: isCheck)
+        }
     }
 
     func translation(ofDefault text: String, for column: CatalogColumn) -> String? {
         let candidate = Self.idiom(text, for: column.type) ?? Self.respelled(text, isCheck: false)
         return firstValid(candidate.map { [$0] } ?? [], in: nil, as: column.type) {
-            _ = try $0.constantDefault($1, column: column.name, type: column.type)
+            _ = try Translator(scope: scope, context: $0).constantDefault($1, column: column.name, type: column.type)
         }
     }
 
     private func firstValid(
-        _ texts: [String], in table: CatalogTable?, as type: PostgresType?, check: (Translator, ParseNode) throws -> Void
+        _ texts: [String], in table: CatalogTable?, as type: PostgresType?, check: (FunctionContext, ParseNode) throws -> Void
     )
         -> String?
     {
         let context = scope.plainContext()
         let printer = ExpressionPrinter(library: scope.library, context: context) { table?.column(named: $0) }
         return texts.compactMap { try? printer.text(ParseTree.expression($0), as: type) }.first {
-            (try? check(Translator(scope: scope, context: context), ParseTree.expression($0))) != nil
+            (try? check(context, ParseTree.expression($0))) != nil
         }
     }
 

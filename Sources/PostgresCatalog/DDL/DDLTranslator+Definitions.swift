@@ -119,9 +119,18 @@ extension DDLTranslator {
     }
 
     /// An expression over a table's columns in both dialects.
-    func stored(_ expression: ParseNode, of table: CatalogTable, as type: PostgresType? = nil) throws -> (sqlite: String, postgres: String)
+    mutating func stored(_ expression: ParseNode, of table: CatalogTable, as type: PostgresType? = nil, isCheck: Bool = false) throws
+        -> (sqlite: String, postgres: String)
     {
-        let sql = try translator.storedExpression(expression, of: scope.relation(table), as: type).sql
+        let (sql, obstacle) = try StoredExpressionWriter(scope: scope, context: context, table: table).sql(
+            expression, as: type, isCheck: isCheck)
+        if let obstacle {
+            var warning = PostgresError(
+                "01000", "the expression keeps SQLite's rules for letter case, overflow, decimals and dates", detail: obstacle.message,
+                hint: obstacle.hint)
+            warning.severity = "WARNING"
+            plan.notices.append(warning)
+        }
         return (sql, try printer(of: table).text(expression, as: type))
     }
 
@@ -140,7 +149,7 @@ extension DDLTranslator {
         return names
     }
 
-    func definition(of column: ColumnDraft, in table: CatalogTable) throws -> String {
+    mutating func definition(of column: ColumnDraft, in table: CatalogTable) throws -> String {
         guard let generation = column.generation else { return column.sql() }
         let expression = try stored(generation, of: table, as: self.column(column.declared.name, of: table).type)
         var column = column
@@ -161,7 +170,7 @@ extension DDLTranslator {
         var entry = DeclaredConstraint.Kind.check(DeclaredExpression(parts: []))
         switch kind {
         case "CONSTR_CHECK":
-            let check = try stored(node.child("raw_expr"), of: table, as: .bool)
+            let check = try stored(node.child("raw_expr"), of: table, as: .bool, isCheck: true)
             names = self.columns(usedBy: [check.sqlite], of: table)
             let annotations = AnnotationKey.expression.clause(check.postgres) + AnnotationKey.columns.clause(AnnotationKey.encode(names))
             (text, label, names, ids) = ("CHECK (\(check.sqlite))" + annotations, "check", names.count == 1 ? names : [], [])

@@ -23,7 +23,11 @@ extension DDLTranslator {
         let old = CatalogTable(draft: draft)
         let dropped = changes.filter { !isChange($0) }.compactMap { $0.string("name") }
         let retyped = try retypedColumns(changes.filter(isChange), of: old, dropping: dropped)
-        func isAffected(_ expression: DeclaredExpression) -> Bool { !retyped.converted.isDisjoint(with: expression.columns) }
+        func isAffected(_ expression: DeclaredExpression) -> Bool {
+            expression.columns.contains {
+                retyped.converted.contains($0) || retyped.widened.contains($0) && expression.usesExpressionFunctions
+            }
+        }
         let checks = draft.constraints.filter { if case .check(let check) = $0.kind { isAffected(check) } else { false } }
         let indexes = draft.indexes.filter { index in
             index.terms.contains { $0.column == nil && isAffected($0.expression) } || index.predicate.map(isAffected) == true
@@ -64,8 +68,18 @@ extension DDLTranslator {
             } else if type != column.type, type.kind != .text {
                 widened.insert(id)
             }
+            if type != column.type { try checkWidening(ofGenerated: column, in: table) }
         }
         return (converted, widened)
+    }
+
+    /// A generation expression never changes, so it would go on enforcing the limits of the column's old type.
+    private func checkWidening(ofGenerated column: CatalogColumn, in table: CatalogTable) throws {
+        guard column.declared.generated?.expression.usesExpressionFunctions == true,
+            let text = DefinitionText(scope: scope, context: context).columnDefault(column, of: table),
+            try translator.storedExpression(ParseTree.expression(text), of: scope.relation(table)).type != column.type
+        else { return }
+        throw PostgresError.unsupported("this type change of a generated column", hint: "Drop the column, and add it again.")
     }
 
     /// Indexes and foreign keys compare stored values, so the new types must allow that.
@@ -91,7 +105,9 @@ extension DDLTranslator {
         }
     }
 
-    private func translateAgain(_ expression: CatalogExpression, of old: CatalogTable, in new: CatalogTable, as type: PostgresType?) throws
+    private mutating func translateAgain(
+        _ expression: CatalogExpression, of old: CatalogTable, in new: CatalogTable, as type: PostgresType?
+    ) throws
         -> (sqlite: String, postgres: String)
     {
         guard let text = DefinitionText(scope: scope, context: scope.plainContext()).portable(expression, of: old, as: type) else {
@@ -99,7 +115,7 @@ extension DDLTranslator {
                 "changing the type of a column in the SQLite expression \(expression.text)", hint: "Drop its check or index first.")
         }
         do {
-            return try stored(ParseTree.expression(text), of: new, as: type)
+            return try stored(ParseTree.expression(text), of: new, as: type, isCheck: expression.isCheck)
         } catch var error as PostgresError {
             // The position was one in the stored text.
             error.position = nil

@@ -9,6 +9,10 @@ package struct CatalogSession: Sendable {
     /// Takes the name of a table.
     package var mayWrite: @Sendable (String) -> Bool = { _ in true }
     package var mayChangeSchema = true
+    /// Whether every host can evaluate `ExpressionFunctions`.
+    package var allowsExpressionFunctions = false
+    /// Throws if those functions cannot compile an encoded `ExpressionDefinition`.
+    package var checkExpression: @Sendable (String) throws -> Void = { _ in }
     package var sequences: SessionSequences?
     /// Supplies the rows of `pg_settings`, `pg_stat_activity`, `pg_stat_ssl` and `pg_locks`, by the name of the view.
     package var sessionRows: @Sendable (String) -> [CatalogRow] = { _ in [] }

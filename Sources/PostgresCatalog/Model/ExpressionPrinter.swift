@@ -59,6 +59,7 @@ struct ExpressionPrinter {
             let (texts, type) = try unified(node.nodes("args").map(print))
             return Printed(text: "\(name)(\(texts.joined(separator: ", ")))", type: type)
         case "A_ArrayExpr": return try array(node.nodes("elements").map(print))
+        case "A_Indirection": return try subscripted(node)
         case "CaseExpr": return try choice(node)
         case "SQLValueFunction": return valueFunction(node)
         case "CollateClause":
@@ -182,9 +183,27 @@ struct ExpressionPrinter {
     private func call(_ node: ParseNode) throws -> Printed {
         try node.allow("funcname", "args", "funcformat")
         let (name, arguments) = (node.strings("funcname").last ?? "", try node.nodes("args").map(print))
+        // `date(x)` is a cast.
+        if arguments.count == 1, library.functions(named: name).isEmpty, let type = PostgresType(name: name) {
+            return Printed(text: "\(PostgresIdentifier.quoted(name))(\(arguments[0].text))", type: type)
+        }
         let function = try library.resolve(function: name, arguments.map(\.type))
         let texts = zip(arguments, function.argumentTypes).map { coerce($0, to: $1).text }
         return Printed(text: "\(PostgresIdentifier.quoted(name))(\(texts.joined(separator: ", ")))", type: function.resultType)
+    }
+
+    private func subscripted(_ node: ParseNode) throws -> Printed {
+        let (argument, steps) = (try node.child("arg"), node.nodes("indirection"))
+        let container = try print(argument)
+        let subscripts = try steps.map { step in
+            guard step.kind == "A_Indices" else { throw node.unsupported("a field of a record in a table definition") }
+            let bounds = try ["lidx", "uidx"].map {
+                try step.node($0).map { try text($0, as: container.type.isArray ? .int4 : .text) } ?? ""
+            }
+            return "[\(bounds.joined(separator: step.flag("is_slice") ? ":" : ""))]"
+        }
+        let type = steps.contains { $0.flag("is_slice") } ? container.type : container.type.element ?? container.type
+        return Printed(text: (argument.kind == "ColumnRef" ? container.text : "(\(container.text))") + subscripts.joined(), type: type)
     }
 
     private func choice(_ node: ParseNode) throws -> Printed {

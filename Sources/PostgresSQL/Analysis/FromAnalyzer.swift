@@ -142,7 +142,7 @@ struct FromAnalyzer {
                 name: column.name, term: Term(.column(reference), type: column.type),
                 origin: ColumnOrigin(tableOID: relation.oid, number: column.number), isSystem: column.number <= 0)
         }
-        return RangeEntry(name: relation.name, schema: relation.schema, columns: columns)
+        return RangeEntry(name: relation.name, schema: relation.schema, columns: columns, indexedExpressions: relation.indexedExpressions)
     }
 
     private func entry(_ name: String?, _ outputs: [SelectPlan.Output]) -> RangeEntry {

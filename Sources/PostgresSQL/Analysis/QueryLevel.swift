@@ -28,6 +28,7 @@ struct RangeEntry {
     var presence: Term?
     /// Whether the item is a subquery or a query of WITH.
     var isQuery = false
+    var indexedExpressions: [Relation.IndexedExpression] = []
 
     var visibleColumns: [Column] { columns.filter { !$0.isSystem } }
 

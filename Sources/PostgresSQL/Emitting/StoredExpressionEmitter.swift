@@ -1,8 +1,8 @@
 import PatinaCore
 import PatinaPostgresTypes
 
-/// Writes a term in plain SQLite over stored values. Checks, indexes and generated columns have to work for every connection and on
-/// every node, so they cannot call hosted functions.
+/// Writes a term in plain SQLite over stored values, which every release and every program can evaluate. The text is an approximation
+/// unless `Term.isExactInSQLite` holds.
 struct StoredExpressionEmitter {
     /// Functions that SQLite has with the same meaning, for the collation "C".
     private static let textFunctions = [
@@ -17,7 +17,7 @@ struct StoredExpressionEmitter {
         case .constant(let value): return try literal(value, term.type)
         case .column(let column):
             // A numeric may be stored as a text.
-            if term.type.kind == .numeric { return "CAST(\(column.sql) AS NUMERIC)" }
+            if term.type.kind == .numeric, !term.isShortNumericColumn { return "CAST(\(column.sql) AS NUMERIC)" }
             return column.stored?.type.oid == PostgresType.bpchar.oid ? "rtrim(\(column.sql))" : column.sql
         case .unchecked: return try term.arguments[0].column?.sql ?? sql(term.arguments[0])
         case .key where term.type.ordering != .key: return try sql(term.arguments[0])
@@ -30,7 +30,7 @@ struct StoredExpressionEmitter {
     private func refusal(_ what: String, _ term: Term? = nil) -> PostgresError {
         .unsupported(
             "\(what) in a check, an index or a generated column",
-            hint: "Use comparisons, Boolean logic, integer arithmetic, LIKE or simple text functions.", position: term?.position ?? position
+            position: term?.position ?? position
         )
     }
 

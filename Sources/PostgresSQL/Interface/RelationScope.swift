@@ -34,6 +34,9 @@ package struct Relation: Sendable {
         }
     }
 
+    /// An index term that calls `ExpressionFunctions`: an encoded `ExpressionDefinition`, and the numbers of its columns.
+    package typealias IndexedExpression = (definition: String, columns: [Int])
+
     package var oid: UInt32
     package var schema: String
     package var name: String
@@ -45,6 +48,7 @@ package struct Relation: Sendable {
     package var hasOtherUniqueIndexes = false
     /// The tables with a foreign key to this one. TRUNCATE needs them.
     package var referencingTables: [String] = []
+    package var indexedExpressions: [IndexedExpression] = []
 
     package init(oid: UInt32, schema: String, name: String, source: Source, columns: [RelationColumn], keys: [Key] = []) {
         (self.oid, self.schema, self.name, self.source, self.columns, self.keys) = (oid, schema, name, source, columns, keys)

@@ -19,6 +19,7 @@ extension RuntimeConfiguration {
         // Only an agent prepares, and every agent has a service registry.
         host.runsServices = awaitsPreparation
         host.attributes = attributes.with(features: [.surveys, .compression, .packedDigits, .sessionDictionaries])
+        if ExpressionFunctions.areProvided { host.attributes = host.attributes.with(features: .storedExpressions) }
         return host
     }
 }

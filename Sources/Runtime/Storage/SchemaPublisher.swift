@@ -40,13 +40,15 @@ final class SchemaPublisher: Sendable {
     /// The store's schema, with the changes of its open transaction. It has the revision of `previous` if nothing differs.
     func read(_ store: Store, after previous: SessionSchema) throws(StoreError) -> SessionSchema {
         let (declared, isShared) = (try store.schemaInCreationOrder(), store.isSchemaShared)
+        let allowsFunctions = try store.migrations.allowsExpressionFunctions()
         if previous.revision != 0, declared == previous.declared, isShared == previous.isShared,
-            store.migrations.count == previous.migrations
+            store.migrations.count == previous.migrations, allowsFunctions == previous.allowsExpressionFunctions
         {
             return previous
         }
         var schema = SessionSchema(revision: revisions.wrappingAdd(1, ordering: .relaxed).newValue, declared: declared, isShared: isShared)
         schema.migrations = store.migrations.count
+        schema.allowsExpressionFunctions = allowsFunctions
         return schema
     }
 }

@@ -53,6 +53,7 @@ extension AllowedSQL {
     package static func refusal(of function: UnsafePointer<CChar>) -> String? {
         let name = String(cString: function)
         let isAllowed = functions.contains(name) || HelperFunctions.ofRewrittenCalls.contains(name) || hostedFunctions.contains(name)
-        return isAllowed ? nil : refusalText(name)
+        // The store copies the terms of a unique index into a client's upsert.
+        return isAllowed || name == ExpressionFunctions.total ? nil : refusalText(name)
     }
 }

@@ -9,7 +9,7 @@ enum FunctionGuards {
         let guardsJSON =
             !UnsafeJSON.mustBeRefused
             || (JSONBReaders.install(on: database) && JSONDepthGuards.install(on: database) && JSONTables.install(on: database))
-        guard guardsJSON, BackportedFunctions.correctConcatenation(on: database) else {
+        guard guardsJSON, BackportedFunctions.correctConcatenation(on: database), ExpressionFunctions.install(on: database) else {
             throw .sqlite(code: SQLITE_NOMEM, message: "out of memory: the SQL functions cannot be defined", sql: nil)
         }
         try LinearFunctions.install(on: connection)

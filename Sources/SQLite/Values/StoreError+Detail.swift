@@ -13,6 +13,9 @@ package struct StoreErrorDetail: Hashable, Sendable {
         case uniqueViolation, foreignKeyViolation, notNullViolation, checkViolation
     }
 
+    /// Precedes `table.column` in the name of a CHECK constraint that stands for NOT NULL.
+    package static let notNullCheckPrefix = "NOT NULL: "
+
     package var kind: Kind
     package var table: String?
     /// The columns of a key are separated by ", ".
@@ -54,6 +57,8 @@ extension StoreError {
         let kind: StoreErrorDetail.Kind
         // The extended codes CHECK, FOREIGNKEY, NOTNULL, and PRIMARYKEY, UNIQUE and ROWID.
         switch code >> 8 {
+        case 1 where subject.hasPrefix(StoreErrorDetail.notNullCheckPrefix):
+            return detail(ofConstraint: SQLITE_CONSTRAINT | 5 << 8, subject)
         case 1: return StoreErrorDetail(.checkViolation, constraint: subject.isEmpty ? nil : subject)
         case 3: return StoreErrorDetail(.foreignKeyViolation)
         case 5: kind = .notNullViolation

@@ -8,15 +8,28 @@ package enum PhysicalSchemaText {
     ///   - extraDefinitions: follow the declared columns.
     package static func createTable(_ table: DeclaredTable, name: String, enforcing: Bool = true, extraDefinitions: [String] = []) -> String
     {
+        createTable(table, name: name, checks: enforcing ? table.enforcedConstraints : [], rejectsNulls: enforcing, extraDefinitions)
+    }
+
+    /// A table that stores rows as `table` does, and has no CHECK constraints.
+    package static func createUncheckedTable(_ table: DeclaredTable, name: String) -> String {
+        createTable(table, name: name, checks: [], rejectsNulls: true, [])
+    }
+
+    private static func createTable(
+        _ table: DeclaredTable, name: String, checks: [DeclaredConstraint], rejectsNulls: Bool, _ extraDefinitions: [String]
+    ) -> String {
         var entries = table.columns.map { column in
             var column = column
-            if !enforcing, !table.primaryKey.containsBytewise(column.id) { column.isNotNull = false }
+            if !rejectsNulls, !table.primaryKey.containsBytewise(column.id) { column.isNotNull = false }
+            // An implied check takes its place.
+            if column.generated?.expression.evaluationTest != nil { column.isNotNull = false }
             return table.definition(of: column) + table.inlineKey(on: column)
         }
         // Concurrent drops can remove every column of a table with a hidden key, but SQLite needs one.
         if table.columns.allSatisfy({ $0.generated != nil }) { entries.append("\(ReservedNames.infix)_empty INTEGER") }
         entries += extraDefinitions + table.keyDefinition
-        for constraint in table.constraints where enforcing {
+        for constraint in checks {
             guard case .check(let expression) = constraint.kind else { continue }
             entries.append("CONSTRAINT \(quotedIfNeeded(constraint.name)) CHECK (\(table.sql(of: expression)))")
         }

@@ -3,8 +3,8 @@ import PatinaCore
 import Synchronization
 
 /// Defines the SQL functions that forward to a `FunctionHost`, and the collation of decimal texts.
-enum HostedFunctions {
-    static func install(on connection: Connection) throws(StoreError) {
+package enum HostedFunctions {
+    package static func install(on connection: Connection) throws(StoreError) {
         // A schema cannot use them, because the host exists only while its client's statement runs.
         let flags = SQLITE_UTF8 | SQLITE_DIRECTONLY
         let codes = [

@@ -25,6 +25,9 @@ enum DerivedStamp {
             confstr(Int32(_CS_GNU_LIBC_VERSION), $0.baseAddress?.assumingMemoryBound(to: CChar.self), $0.count)
         }
         hasher.combine(library)
+        // The port's `lower` and its patterns use Swift's Unicode tables. Each version of Unicode assigns more of this plane.
+        let sample = stride(from: UInt32(0x10000), to: 0x20000, by: 16)
+        hasher.combine(String(sample.count { Unicode.Scalar($0)?.properties.age != nil }))
         return "SQLite \(SQLiteLibrary.version) \(String(cString: sqlite3_sourceid())), build \(String(hasher.finish().low, radix: 16)), "
             + "functions \(functionRevision)"
     }()

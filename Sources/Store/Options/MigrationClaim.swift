@@ -31,7 +31,7 @@ package struct MigrationClaim: Hashable, Sendable {
     package enum Missed: Sendable { case nothing, writes, migration }
 }
 
-/// Whether the other hosts have `MemberFeatures.migrations`.
+/// Whether the other hosts have a feature that some schema changes need, such as `MemberFeatures.migrations`.
 package enum MigrationSupport: Sendable {
     /// One of them lacks it.
     case lacking

@@ -69,9 +69,9 @@ struct RebuildPlan {
     /// The definition of a table that stores rows exactly as `declaration` does, without an index for its key.
     func definition(storing declaration: DeclaredTable, name: String) -> String {
         var bare = declaration
-        (bare.constraints, bare.isAutoincrement, bare.keyConflictAction, bare.primaryKeyName) = ([], false, nil, nil)
+        (bare.isAutoincrement, bare.keyConflictAction, bare.primaryKeyName) = (false, nil, nil)
         if table.keying == .rowid { (bare.primaryKey, bare.descendingKeys) = ([], []) }
-        return PhysicalSchemaText.createTable(bare, name: name)
+        return PhysicalSchemaText.createUncheckedTable(bare, name: name)
     }
 
     /// The SQL for the columns that identify a row before the swap.

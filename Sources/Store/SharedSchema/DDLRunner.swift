@@ -280,6 +280,7 @@ struct DDLRunner {
                 StoreErrorDetail(.unsupported, table: name),
                 "\(name) is the name of a built-in table, which cannot be dropped or renamed: delete its rows instead")
         }
+        try replica.checkExpressionSupport(from: old, to: new)
         if let old, let new { try checkRenamedColumns(from: old, to: new) }
         if let new, let entry = replica.options.builtIn.entry(named: new.name) { try entry.checkChange(from: old, to: new) }
         guard let rights = context.bearer?.rights else { return }

@@ -13,20 +13,27 @@ struct ExistingRowCheck {
             guard isStored || column.generated == nil && column.fill == .null,
                 try hasRow(table, where: isStored ? "\(quoted(column.name)) IS NULL" : "1")
             else { continue }
-            throw StoreError(
-                StoreErrorDetail(.notNullViolation, table: new.name, column: column.name),
-                "column \(column.name) of table \(new.name) contains NULL values: update those rows first")
+            throw nulls(in: column, of: new)
         }
+    }
+
+    private func nulls(in column: DeclaredColumn, of table: DeclaredTable) -> StoreError {
+        StoreError(
+            StoreErrorDetail(.notNullViolation, table: table.name, column: column.name),
+            "column \(column.name) of table \(table.name) contains NULL values: update those rows first")
     }
 
     func checkConstraints(from old: DeclaredTable?, to new: DeclaredTable?) throws(StoreError) {
         guard let old, let new, !new.isHidden, let table = replica.catalog.table(onWire: new.id), let current = table.declaration else {
             return
         }
-        for constraint in new.constraints where !old.constraints.contains(where: { $0.kind == constraint.kind }) {
+        let checked = old.enforcedConstraints
+        for constraint in new.enforcedConstraints where !checked.contains(where: { $0.kind == constraint.kind }) {
             guard case .check(let expression) = constraint.kind, expression.columns.allSatisfy({ current.column(id: $0) != nil }),
                 try hasRow(table, where: "NOT (\(current.sql(of: expression))\n)")
             else { continue }
+            // The only implied check that can be false stands for NOT NULL.
+            if constraint.id.isEmpty, let column = expression.columns.first.flatMap(new.column(id:)) { throw nulls(in: column, of: new) }
             throw StoreError(
                 StoreErrorDetail(.checkViolation, table: new.name, constraint: constraint.name),
                 "a row of table \(new.name) violates the constraint \(constraint.name): update or delete such rows first")

@@ -60,9 +60,10 @@ struct TableRedefinition {
     ///
     /// - Parameter checked: a declaration whose CHECK constraints the rows are known to satisfy.
     func changesConstrainedColumns(since checked: DeclaredTable) -> Bool {
-        let constraints = new.constraints.filter { constraint in
+        let satisfied = checked.enforcedConstraints
+        let constraints = new.enforcedConstraints.filter { constraint in
             guard case .check = constraint.kind else { return true }
-            return !checked.constraints.contains { $0.kind == constraint.kind }
+            return !satisfied.contains { $0.kind == constraint.kind }
         }
         return !changed.isDisjoint(with: constraints.flatMap(\.columns) + new.indexes.filter(\.isUnique).flatMap(\.columns))
     }

@@ -115,6 +115,12 @@ final class ReplicaState {
         noteNewDeclarations()
     }
 
+    /// Sessions learn it with the schema, so the revision changes.
+    func noteExpressionSupport(_ support: MigrationSupport) {
+        shared.expressionSupport = support
+        schemaRevision += 1
+    }
+
     /// Disables triggers on this connection, so that the guards cost nothing. All stay enabled while a table is rebuilt, or if
     /// another program has created triggers.
     func settleTriggers() throws(StoreError) {

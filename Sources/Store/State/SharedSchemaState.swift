@@ -49,6 +49,8 @@ final class SharedSchemaState {
     @exclusivity(unchecked) var migrations: UInt64 = 0
     /// Why a peer's migration was deferred although this node has all that it needs.
     var mergeFailure: StoreError?
+    /// See `StoreMigrations.expressionSupport`.
+    var expressionSupport = MigrationSupport.complete
 
     init(isActive: Bool) { self.isActive = isActive }
 

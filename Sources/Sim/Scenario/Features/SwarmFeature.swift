@@ -26,7 +26,7 @@ package struct SwarmFeature: Sendable {
 
     /// What only real agents run. The manual's section on the simulator's limits says why.
     package static let leftOut = (
-        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI"], recordKinds: [] as [String]
+        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI", "storedExpressions"], recordKinds: [] as [String]
     )
 
     package static let all = network + machines + data + controllers + [certificates]

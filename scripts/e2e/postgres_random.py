@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from postgres_frames import Connection, Message
 from postgres_server import Server
 from postgres_statements import Generator, Statement
-from support import Workspace, check, check_equal, free_ports, nightly, nightly_dependency, wait_until
+from support import Workspace, check, check_equal, free_ports, nightly, wait_until
 
 # The tables get new contents after this many statements.
 BATCH = 100
@@ -95,10 +95,17 @@ class Session:
         return outcome
 
 
+def postgres_program(name: str) -> pathlib.Path:
+    """A program of the newest PostgreSQL server that is installed."""
+    servers = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin/initdb"))
+    check(servers, "needs the PostgreSQL server: run `make deps`")
+    return servers[-1].with_name(name)
+
+
 @contextlib.contextmanager
 def reference_server(is_durable: bool = False) -> Iterator[int]:
     """Starts PostgreSQL with the locale that Patina has, and yields its port."""
-    programs = pathlib.Path(nightly_dependency("/usr/lib/postgresql/*/bin/initdb"))
+    programs = postgres_program("initdb")
     # PostgreSQL refuses to run as root.
     user = "postgres" if os.geteuid() == 0 else None
     with tempfile.TemporaryDirectory(prefix="patina-postgres-") as directory:

@@ -1,0 +1,1 @@
+"""Generates, compares and shrinks the histories of postgres_histories.py."""

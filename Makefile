@@ -161,8 +161,11 @@ test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and t
 	library=$$(python3 scripts/packages/ngtcp2.py) && export LD_LIBRARY_PATH="$$library" && \
 		$(TESTS) --no-parallel --filter '^RuntimeTests\.' && python3 scripts/e2e/run.py --patina $(RELEASE) quic_rules.
 
-test-postgres-random: deps-nightly release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
+test-postgres-random: deps release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
 	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) $(OPTIONS)
+
+test-postgres-histories: deps release ## Compare 2,000 random histories of DDL, writes and transactions with Debian's PostgreSQL (OPTIONS="--help")
+	python3 scripts/e2e/postgres_histories.py --patina $(RELEASE) $(OPTIONS)
 
 test-sqlalchemy: deps release ## Run SQLAlchemy's suite for dialects against an agent
 	@PATINA="$(abspath $(RELEASE))" clients/python/suite/run.sh $(OPTIONS)
@@ -288,8 +291,14 @@ measure: deps release ## Print the figures of results/agent.md, and some others,
 measure-capture: deps release ## Compare ten runs of 12 agents with their captured scenario: results/sim-to-live.md (15 minutes; needs an idle machine)
 	python3 scripts/measure/capture.py --patina $(RELEASE) $(OPTIONS)
 
-bench-postgres: deps-nightly release ## Run pgbench against the PostgreSQL port and Debian's PostgreSQL (OPTIONS="--seconds 10 --rounds 5")
+bench-postgres: deps release ## Run pgbench against the PostgreSQL port and Debian's PostgreSQL (OPTIONS="--seconds 10 --rounds 5")
 	@python3 scripts/measure/postgres.py --patina $(RELEASE) $(OPTIONS)
+
+measure-postgres-regression: deps release ## Count how the PostgreSQL port answers 40 of PostgreSQL's regression files (ONLY="join with")
+	python3 scripts/measure/postgres_regression.py --patina $(RELEASE) $(ONLY)
+
+measure-postgres-sqlalchemy: deps release ## Count the tests of SQLAlchemy's suite that pass on the PostgreSQL port (OPTIONS="-k JSONTest")
+	.venv/bin/python3 scripts/measure/postgres_sqlalchemy.py --patina $(RELEASE) $(OPTIONS)
 
 measure-rebuild: deps release ## Measure how long writes wait during schema changes of a million rows, beside plain SQLite (OPTIONS="--rows 100000")
 	python3 scripts/measure/rebuild.py --patina $(RELEASE) $(OPTIONS)

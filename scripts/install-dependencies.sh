@@ -56,6 +56,7 @@ tests | nightly)
         valgrind                                                # counts what rows, events and requests cost
         nginx-light                                             # is configured by templates in the end-to-end tests
         postgresql-client                                       # psql
+        postgresql                                              # pgbench, and the server that the port is compared with
     )
     ;;
 *) fail "--for takes build, packages, tests or nightly, not '$purpose'" ;;
@@ -65,7 +66,6 @@ if [ "$purpose" = nightly ]; then
         chromium                                                # looks at report pages
         node-react node-react-dom                               # what the hooks of the TypeScript client are tested with
         prometheus                                              # scrapes agents and checks the alert rules
-        postgresql                                              # pgbench, and the server that the port is compared with
         default-jdk-headless libpostgresql-jdbc-java            # the JDBC driver
     )
 fi

@@ -78,7 +78,7 @@ def summary(counts: Counts) -> str:
     lines = [f"{count:6} {message}" for message, count in counts.refusals.most_common(15)]
     for name, verdicts in (("statements", counts.verdicts), ("of them DDL", counts.ddl)):
         lines.append(f"{verdicts.total()} {name}: {', '.join(f'{count} {verdict}' for verdict, count in verdicts.most_common())}")
-    lines.append(f"{counts.waits} writes waited for a transaction, and {counts.dumps} dumps were restored")
+    lines.append(f"{counts.waits} writes waited for a transaction, {counts.retries} were retried, and {counts.dumps} dumps were restored")
     return "\n".join(lines if refuses_few(counts) else [*lines, "too many statements were refused"])
 
 

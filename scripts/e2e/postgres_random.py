@@ -102,6 +102,11 @@ def postgres_program(name: str) -> pathlib.Path:
     return servers[-1].with_name(name)
 
 
+def wait_until_ready(port: int) -> None:
+    ready = [postgres_program("pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(port)]
+    wait_until(lambda: subprocess.run(ready).returncode == 0, 60, "PostgreSQL accepts connections")
+
+
 @contextlib.contextmanager
 def reference_server(is_durable: bool = False) -> Iterator[int]:
     """Starts PostgreSQL with the locale that Patina has, and yields its port."""
@@ -118,8 +123,7 @@ def reference_server(is_durable: bool = False) -> Iterator[int]:
         arguments += [] if is_durable else ["--fsync=off"]
         with subprocess.Popen(arguments, user=user, cwd=directory, stderr=subprocess.DEVNULL) as server:
             try:
-                ready = [programs.with_name("pg_isready"), "-q", "-h", "127.0.0.1", "-p", str(port)]
-                wait_until(lambda: subprocess.run(ready).returncode == 0, 60, "PostgreSQL accepts connections")
+                wait_until_ready(port)
                 yield port
             finally:
                 server.send_signal(signal.SIGQUIT)

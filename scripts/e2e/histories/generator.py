@@ -12,7 +12,7 @@ from .sessions import Session
 
 # Columns share a few names, so that a new or renamed column often takes a name that a definition once used.
 COLUMN_NAMES = "abcdefgh"
-EPISODES = 5
+EPISODES = 4
 
 
 class Generator:
@@ -30,7 +30,8 @@ class Generator:
             if not self.schema.tables:
                 yield from self.new_table()
             if self.schema.tables:
-                yield from self.random.choices([self.migration, self.transaction, self.new_table], [12, 5, 1])[0]()
+                episodes = [self.migration, self.transaction, self.retyped_column, self.new_table]
+                yield from self.random.choices(episodes, [12, 6, 2, 1])[0]()
                 yield from self.traffic()
         for sql in self.schema.queries():
             yield Step(sql, Role.SECOND)
@@ -59,6 +60,18 @@ class Generator:
     def migration(self) -> Iterator[Step]:
         kinds = [self.alter_table, self.create_view, self.create_index, self.change_sequence, self.drop_or_rename]
         yield from self.change(self.random.choices(kinds, [10, 4, 2, 3, 2])[0](self.table()))
+
+    def retyped_column(self) -> Iterator[Step]:
+        """A new column is NULL in all rows, so any constraint on it is accepted, and is then tested with the next type."""
+        table = self.table()
+        column = self.new_column(table)
+        add, condition = f"ALTER TABLE {table} ADD {column.name} {column.type}", self.condition(column)
+        check, index = f"CHECK ({condition})", f"CREATE UNIQUE INDEX {self.name('i')} ON {table} ((id % 2)) WHERE {condition}"
+        yield from self.change(self.pick(f"{add} {check}", f"{add} {check}", f"{add}; {index}"))
+        column = column._replace(type=self.pick(*family(column.type).targets))
+        yield from self.change(f"ALTER TABLE {table} ALTER {column.name} TYPE {column.type}")
+        for _ in range(3):
+            yield Step(self.insert(table))
 
     def traffic(self) -> Iterator[Step]:
         for _ in range(self.random.randint(1, 3)):
@@ -103,8 +116,7 @@ class Generator:
 
     def alter_table(self, table: str) -> str:
         column, other = self.column(table), self.column(table)
-        free = [name for name in COLUMN_NAMES if all(name != used.name for used in self.schema.tables[table])]
-        new = Column(self.pick(*free[:2] or ["z"]), self.pick(*TYPES))
+        new = self.new_column(table)
         add = f"ADD {self.definition(new)}"
         if column.name in ("id", "parent"):
             return f"ALTER TABLE {table} {self.pick(add, f'ALTER {column.name} TYPE bigint')}"
@@ -212,7 +224,12 @@ class Generator:
 
     def column(self, relation: str) -> Column:
         columns = self.schema.relations[relation]
-        return self.random.choices(columns, [1 if column.name == "id" else 8 for column in columns])[0]
+        # Faults need several changes to meet in one column, so the first one is preferred.
+        return self.random.choices(columns, [24, *(1 if column.name == "id" else 8 for column in columns[1:])])[0]
+
+    def new_column(self, table: str) -> Column:
+        free = [name for name in COLUMN_NAMES if all(name != used.name for used in self.schema.tables[table])]
+        return Column(self.pick(*free[:2] or ["z"]), self.pick(*TYPES))
 
     def writable(self, table: str) -> list[Column]:
         return [column for column in self.schema.tables[table] if column.name != "id" and not column.is_generated]

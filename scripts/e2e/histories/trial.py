@@ -36,6 +36,7 @@ class Counts:
     ddl: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     refusals: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     waits: int = 0
+    retries: int = 0
     dumps: int = 0
 
     def add(self, sql: str, verdict: str) -> None:
@@ -109,7 +110,7 @@ class Trial:
     def compare(self, step: Step, session: Session, found: Answer | None = None) -> None:
         found = found or session.run(step.sql)
         reference = self.reference.first if session is self.first else self.reference.second
-        if found.code == "0A000" or (found.code == "40001" and step.role == Role.WAITING):
+        if found.code == "0A000":
             # A refusal must change nothing, and must fail the transaction like any other error.
             reference.run("ROLLBACK" if step.sql == "COMMIT" else "SELECT 1 / 0")
             self.counts.add(step.sql, "refused")
@@ -146,7 +147,10 @@ class Trial:
         # This gives the agent time to translate the write. The right answer is the same if it has not.
         self.counts.waits += not self.second.answers_within(0.02)
         self.compare(end, self.first)
-        self.compare(write, self.second, self.second.receive())
+        found = self.second.receive()
+        # After 40001, a client sends its statement again.
+        self.counts.retries += found.code == "40001"
+        self.compare(write, self.second, None if found.code == "40001" else found)
 
     def check_dump(self) -> None:
         """The agent's dump restores into PostgreSQL, and then behaves like the database that ran the history itself."""

@@ -14,7 +14,7 @@ from xml.etree import ElementTree
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.append(str(ROOT / "scripts/e2e"))
 
-import postgres_ddl  # noqa: E402
+from postgres_server import Server  # noqa: E402
 from support import Workspace, check, run  # noqa: E402
 
 REQUIREMENTS = """
@@ -52,11 +52,14 @@ def main() -> None:
     (tree / "patina_requirements.py").write_text(REQUIREMENTS)
     (tree / "test.cfg").write_text("[sqla_testing]\nrequirement_cls = patina_requirements:Requirements\n")
     with contextlib.closing(Workspace(arguments.patina)) as workspace:
-        _, port = postgres_ddl.start(workspace, "node", [])
+        agent = Server(workspace, "node", shared=True)
+        agent.configure("db", 'constraints = "local"', 'synchronous = "normal"')
+        port = agent.start().port
         report = workspace.directory / "report.xml"
-        database = f"--dburi=postgresql+psycopg2://scott@127.0.0.1:{port}/test"
+        # The option loads the module before the suite connects, but only test.cfg keeps its class in force.
+        database = [f"--dburi=postgresql+psycopg2://scott@127.0.0.1:{port}/test", "--requirements=patina_requirements:Requirements"]
         output = ["-qq", "--tb=line", "-rfE", "--maxfail=0", f"--junitxml={report}"]
-        done = subprocess.run([sys.executable, "-m", "pytest", "test/dialect/test_suite.py", database, *output, *options], cwd=tree)
+        done = subprocess.run([sys.executable, "-m", "pytest", "test/dialect/test_suite.py", *database, *output, *options], cwd=tree)
         check(done.returncode in (0, 1), f"pytest did not complete the suite, and exited {done.returncode}")
         cases = [{part.tag for part in case} for case in ElementTree.parse(report).iter("testcase")]
     passed = [not case & {"failure", "error"} for case in cases if "skipped" not in case]

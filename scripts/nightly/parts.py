@@ -94,7 +94,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
              [make("test-random-templates", TEMPLATES=count(50_000))]),
         Part("migrations", "Random histories of schema and data changes", [make("test-migrations", CASES=count(5_000))]),
         Part("postgres-random", "Random statements, compared with PostgreSQL",
-             [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")]),
+             [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")], [INSTALL]),
         Part("postgres-histories", "Random histories of DDL, writes and transactions, compared with PostgreSQL",
              [make("test-postgres-histories", OPTIONS=f"--count {count(2_000)}")]),
         Part("sqlalchemy", "SQLAlchemy's suite for dialects", [make("test-sqlalchemy")]),

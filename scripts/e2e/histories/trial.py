@@ -138,6 +138,8 @@ class Trial:
         if self.observer.run(f"PREPARE probe AS {write.sql}; DEALLOCATE probe").code:
             return False
         self.compare(Step(f"LOCK TABLE {target[1]}"), self.first)
+        # A write may overtake an online rebuild, so both orders would be right. Using the table rebuilds it before the commit.
+        self.compare(Step(f"SELECT * FROM {target[1]}"), self.first)
         return self.first.status == "T"
 
     def run_behind(self, write: Step, end: Step) -> None:

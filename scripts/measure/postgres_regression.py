@@ -1,7 +1,8 @@
 """Runs PostgreSQL's regression files on an agent and on Debian's PostgreSQL, and counts how Patina rejects what PostgreSQL accepts.
 
 PostgreSQL rolls back each statement that Patina rejects, so that one missing table is not counted again at each use. Temporary objects
-are made permanent, the data files are cut short, and psql's commands are left out. Rows are compared in any order.
+are made permanent, the data files are cut short, and COPY and psql's commands are left out. Rows are compared in any order.
+The other answers include each EXPLAIN and each view's text, which differ by design.
 """
 
 import argparse

@@ -56,6 +56,7 @@ tests | nightly)
         valgrind                                                # counts what rows, events and requests cost
         nginx-light                                             # is configured by templates in the end-to-end tests
         postgresql-client                                       # psql
+        ruby-activerecord ruby-pg                               # an application on the PostgreSQL port
     )
     ;;
 *) fail "--for takes build, packages, tests or nightly, not '$purpose'" ;;

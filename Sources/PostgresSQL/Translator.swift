@@ -19,7 +19,8 @@ package struct Translator {
 
     /// - Parameter parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
     package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
-        let translation = Translation(scope: scope, context: context, parameterTypes: parameterTypes?.map { $0.oid == 0 ? .unknown : $0 })
+        let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
+        let translation = Translation(scope: scope, context: context, parameterTypes: declared)
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
         let writes = WriteStages(translation)
         translation.commonWrites = writes

@@ -16,7 +16,8 @@ struct DevCluster: ParsableCommand {
         abstract: "Start a local cluster of agents with mutual TLS. Ctrl-C stops it.",
         discussion: """
             Each agent is a child process that listens on free ports of 127.0.0.1, with certificates that are generated for this cluster. \
-            The files are kept in a temporary folder and deleted on exit, unless you pass --directory.
+            The files are kept in a temporary folder and deleted on exit, unless you pass --directory. Without --schema, a new cluster \
+            accepts CREATE TABLE and the migrations of an ORM.
             """)
 
     @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("The number of agents, from 1 to 64.", valueName: "count"))
@@ -25,7 +26,7 @@ struct DevCluster: ParsableCommand {
     @Option(help: ArgumentHelp("Keep the files in this folder, and reuse the databases that it contains.", valueName: "path"))
     var directory: String?
 
-    @Option(help: ArgumentHelp("A schema file or folder. (default: a table named notes)", valueName: "path"))
+    @Option(help: ArgumentHelp("A schema file or folder. (default: a shared schema with a table named notes)", valueName: "path"))
     var schema: String?
 
     func validate() throws {
@@ -39,6 +40,9 @@ struct DevCluster: ParsableCommand {
         let cluster = try DevelopmentCluster(
             DevelopmentClusterConfiguration(nodes: nodes, directory: directory, schema: schema, executable: Environment.executable))
         Output.error("starting \(nodes) agents in \(cluster.directory)")
+        if schema != nil, cluster.ignoresSchemaFiles {
+            Output.error("note: --schema does not change this folder's shared schema: run `patina schema apply`, or use a new folder")
+        }
         let starting = Task { try await cluster.start() }
         Task {
             await stop.value

@@ -31,6 +31,11 @@ struct HostOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Serve the Consul API at this address, such as 127.0.0.1:8500.", valueName: "address"))
     var consulAddr: String?
 
+    @Option(
+        help: ArgumentHelp("Serve the database patina to PostgreSQL clients at this address, such as 127.0.0.1:5432.", valueName: "address")
+    )
+    var pgAddr: String?
+
     @Option(help: ArgumentHelp("Serve Prometheus metrics at this address, such as 127.0.0.1:9090.", valueName: "address"))
     var metricsAddr: String?
 
@@ -47,7 +52,10 @@ struct HostOptions: ParsableArguments {
     private static let nameLimit = 14
 
     private var listeners: [(key: String, text: String?, port: UInt16)] {
-        [("api.dns.addr", dnsAddr, 8_600), ("api.consul.addr", consulAddr, 8_500), ("telemetry.prometheus.bind_addr", metricsAddr, 9_090)]
+        [
+            ("api.dns.addr", dnsAddr, 8_600), ("api.consul.addr", consulAddr, 8_500),
+            ("telemetry.prometheus.bind_addr", metricsAddr, 9_090), ("api.pg.bind_addr", pgAddr, 5_432),
+        ]
     }
 
     func validate() throws {
@@ -102,6 +110,7 @@ struct HostOptions: ParsableArguments {
             guard let text else { continue }
             setup.settings.append(ConfigurationEntry(key, text: try Self.listener(text, port: port).addresses()[0].description))
         }
+        if pgAddr != nil { setup.settings.append(ConfigurationEntry("api.pg.databases", texts: [ConfigurationEntry.defaultDatabase])) }
         if clusterPage { setup.settings.append(ConfigurationEntry(enabling: "api.cluster_page")) }
         if requireToken { setup.settings.append(ConfigurationEntry(enabling: "api.require_token")) }
         return setup

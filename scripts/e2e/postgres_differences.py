@@ -34,7 +34,6 @@ CAUSES: dict[str, list[tuple[str, str, str]]] = {
     "Abridged recording": [("pgbench-init", "tag", "^copy pgbench_accounts")],
     "Refused features": [
         ("protocol-edges", "course|row", r"german|'2024-01-02'::date|schema s1|^do |^grant|table tt|^merge"),
-        ("tokio", ".*", "mood|pg_enum|rngsubtype"),
     ],
 }
 

@@ -1,6 +1,7 @@
 import Glibc
 import PatinaClient
 import PatinaIO
+import PatinaJSON
 import Synchronization
 
 /// The settings of a `DevelopmentCluster`.
@@ -9,7 +10,7 @@ public struct DevelopmentClusterConfiguration: Sendable {
     public var nodes: Int
     /// Where the files go; nil for a temporary folder that is removed at the end.
     public var directory: String?
-    /// A schema file or folder; nil for one table of notes.
+    /// A schema file or folder; nil for a shared schema with one table of notes.
     public var schema: String?
     /// The executable that has the command `agent`.
     public var executable: String
@@ -59,11 +60,29 @@ public actor DevelopmentCluster {
         (incidents, report) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(64))
     }
 
-    /// Starts all agents and waits until each one answers and sees all others; at most 30 s.
+    /// Starts all agents and waits until each one sees all others and serves clients; at most 20 s for each step.
     public func start() async throws {
         for node in nodes { try launch(node) }
         for node in nodes { try await waitUntilReady(node) }
         for node in nodes { try await waitUntilMembers(nodes.count, at: node) }
+        do {
+            for node in nodes { try await waitUntilServing(node) }
+        } catch is DevelopmentError where layout.earlier != nil && !children.values.contains(where: \.hasEnded) {
+            // The earlier run may have had more agents, which these still wait for. `patina status` explains that.
+        }
+    }
+
+    /// Whether the folder had a shared schema already, which schema files do not change.
+    package nonisolated var ignoresSchemaFiles: Bool { layout.earlier?.database.isSchemaShared == true }
+
+    /// Waits until the agent is ready and, with a shared schema, accepts DDL.
+    private func waitUntilServing(_ node: DevelopmentNode) async throws {
+        let (client, admin) = (AgentClient(address: node.api), AdminClient(path: node.adminSocket))
+        try await poll(node, every: .milliseconds(50), for: .seconds(20), until: "was ready") {
+            guard (try? await client.ready()) == true, let schema = try? await SchemaRequest.status(findsViolations: false).send(to: admin)
+            else { return false }
+            return schema["configured"]?.string != "shared" || schema["shared"] == .boolean(true) && schema["refusal"]?.string == nil
+        }
     }
 
     /// Starts one agent that does not run. Returns as soon as the process exists.

@@ -27,6 +27,8 @@ struct DevelopmentLayout: Sendable {
     /// Whether the folder was created for this run and is deleted afterwards.
     let isTemporary: Bool
     let nodes: [DevelopmentNode]
+    /// The configuration of an earlier run, if the folder has its databases.
+    let earlier: AgentConfiguration?
 
     /// The schema that a cluster gets when it is given none.
     static let exampleSchema = """
@@ -56,6 +58,7 @@ struct DevelopmentLayout: Sendable {
                     name: "node-\(index + 1)", directory: "\(root)/node-\(index + 1)", api: Self.loopback(ports[3 * index]),
                     gossip: Self.loopback(ports[3 * index + 1]), postgres: Self.loopback(ports[3 * index + 2]))
             }
+            earlier = Files.exists(nodes[0].database) ? try? AgentConfiguration.load(file: nodes[0].configuration) : nil
             try writeFiles(schema: configuration.schema)
         } catch {
             if isTemporary { try? Files.remove(root) }
@@ -85,7 +88,7 @@ struct DevelopmentLayout: Sendable {
             } ?? "\(root)/schema.sql"
         if schema == nil, !Files.exists(schemaPath) { try write(Self.exampleSchema, to: schemaPath) }
 
-        let (ca, isShared) = (try makeCA(), sharesSchema(schemaPath))
+        let (ca, isShared) = (try makeCA(), sharesSchema(schemaPath, isGiven: schema != nil))
         for node in nodes {
             try Self.makeDirectory(node.directory)
             try makeCertificates(of: node, ca)
@@ -93,11 +96,10 @@ struct DevelopmentLayout: Sendable {
         }
     }
 
-    /// A new cluster has a shared schema if its files need one. The databases of an earlier run keep their mode.
-    private func sharesSchema(_ path: String) -> Bool {
-        if let first = nodes.first, Files.exists(first.database), let earlier = try? AgentConfiguration.load(file: first.configuration) {
-            return earlier.database.isSchemaShared
-        }
+    /// A new cluster has a shared schema, unless the user's files do without one. The databases of an earlier run keep their mode.
+    private func sharesSchema(_ path: String, isGiven: Bool) -> Bool {
+        if let earlier { return earlier.database.isSchemaShared }
+        if !isGiven, (try? Files.text(path)) == Self.exampleSchema { return true }
         return (try? SchemaSeed(SchemaFiles.load([path]))) != nil
     }
 
@@ -124,6 +126,8 @@ struct DevelopmentLayout: Sendable {
 
     private func configurationText(for node: DevelopmentNode, schema: String, isShared: Bool) -> String {
         let bootstrap = nodes.filter { $0 != node }.prefix(3).map { TOMLText.quote($0.gossip.description) }.joined(separator: ", ")
+        let names = earlier.map { $0.postgres.listeners.first?.databases ?? [] } ?? [ConfigurationEntry.defaultDatabase]
+        let databases = names.isEmpty ? "" : "\ndatabases = [\(names.map(TOMLText.quote).joined(separator: ", "))]"
         return """
             [db]
             path = \(TOMLText.quote(node.database))
@@ -134,7 +138,7 @@ struct DevelopmentLayout: Sendable {
             cluster_page = true
 
             [api.pg]
-            bind_addr = \(TOMLText.quote(node.postgres.description))
+            bind_addr = \(TOMLText.quote(node.postgres.description))\(databases)
 
             [admin]
             uds_path = \(TOMLText.quote(node.adminSocket))

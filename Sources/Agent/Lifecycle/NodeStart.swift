@@ -33,6 +33,10 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.sharedSchema.dropRetention = configuration.database.dropRetention
     runtime.store.sharedSchema.requiresAllHosts = configuration.database.migrationsRequireAllHosts
     runtime.store.sharedSchema.host = configuration.gossip.knownName
+    // Lets tests reach online rebuilds with a few rows.
+    if let rows = Environment.variables["PATINA_SMALL_TABLE_ROWS"].flatMap({ UInt16($0) }) {
+        runtime.store.sharedSchema.smallTableRows = Int(rows)
+    }
     runtime.writer = configuration.database.writer
     runtime.subscriptionsPath = configuration.database.subscriptionsPath
     runtime.maintenance = configuration.database.maintenance

@@ -19,8 +19,11 @@ package struct ConfigurationEntry: Hashable, Sendable {
     static let identifying = ["gossip.cluster_id", "gossip.member_id"]
 
     package static let sharedSchema = ConfigurationEntry("db.schema", text: "shared")
+    /// The database name that a generated configuration accepts on the PostgreSQL port.
+    package static let defaultDatabase = "patina"
 
     package init(_ key: String, text: String) { self.init(key, .string(text)) }
+    package init(_ key: String, texts: [String]) { self.init(key, .array(texts.map { .string($0) })) }
     package init(enabling key: String) { self.init(key, .boolean(true)) }
     init(_ key: String, _ value: ConfigurationValue) { (self.key, self.value) = (key, value.toml) }
 

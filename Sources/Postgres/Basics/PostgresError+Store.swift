@@ -29,9 +29,7 @@ extension PostgresError {
         switch (detail.kind, detail.table) {
         case (.uniqueViolation, let table?):
             let name = detail.constraint ?? schema?.table(named: table)?.primaryKeyName ?? "\(table)_pkey"
-            error.constraint = name
-            error.message = "duplicate key value violates unique constraint \"\(name)\""
-            error.detail = detail.column.map { "Key (\($0)) already exists." }
+            return .duplicateKey(detail.column.map { "Key (\($0))" }, table: table, constraint: name)
         case (.notNullViolation, let table?):
             error.column = detail.column
             error.message = "null value in column \"\(detail.column ?? "")\" of relation \"\(table)\" violates not-null constraint"

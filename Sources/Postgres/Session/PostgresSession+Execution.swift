@@ -16,7 +16,7 @@ extension PostgresSession {
         case (.utility(let entry), _):
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
-        case (.definition(let entry), _): outcome = try define(entry)
+        case (.definition(let entry), _): outcome = try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) }
         case (_, let plan?): outcome = try run(plan, of: portal)
         case (_, nil): outcome = .done("")
         }

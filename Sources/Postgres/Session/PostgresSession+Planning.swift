@@ -51,6 +51,7 @@ extension PostgresSession {
         var session = CatalogSession(user: control.request.user, database: control.request.database)
         session.searchPath = variables.effective.searchPath
         session.mayWrite = { !isReadOnly && rights?.write.covers(table: $0) ?? true }
+        session.mayRead = { rights?.mayRead($0) ?? true }
         session.mayChangeSchema = mayChangeSchema
         session.sequences = sequences
         session.sessionRows = { [weak self] in self?.rows(ofView: $0) ?? [] }
@@ -87,7 +88,13 @@ extension PostgresSession {
             let query = node.kind == "PrepareStmt" ? try node.child("query") : node
             statement.plan = try translate(query, parameterTypes: statement.declaredTypes)
         case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: statement.declaredTypes)
-        case .sqlite(let text): statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision)
+        case .sqlite(let text):
+            do { statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision) } catch {
+                let isRejected =
+                    (error as? StoreError).map { [.syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement].contains($0.code) } ?? true
+                guard isRejected, !text.writes, let query = text.catalogQuery else { throw error }
+                statement.plan = try plan(catalogQuery: query, declaredTypes: statement.declaredTypes)
+            }
         case .empty, .definition: break
         }
         return statement.plan
@@ -114,7 +121,22 @@ extension PostgresSession {
         }
     }
 
+    /// A query of the catalogue that SQLite cannot run. It may read no table, because the dialects would give different answers.
+    private func plan(catalogQuery text: String, declaredTypes: [PostgresType]?) throws -> StatementPlan {
+        let charge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
+        try charge.set(ParseTree.estimatedBytes(of: text), for: "a statement")
+        defer { charge.release() }
+        let plan = try translate(text, parameterTypes: declaredTypes)
+        guard !plan.usesTables else {
+            throw PostgresError.unsupported(
+                "reading a table together with PostgreSQL's catalogue or functions in SQLite's dialect",
+                hint: "Run SET patina.dialect = postgres first.")
+        }
+        return plan
+    }
+
     private func plan(_ statement: SQLiteStatement, declaredTypes: [PostgresType], revision: UInt64) throws -> StatementPlan {
+        if let refusal = statement.refusal { throw refusal }
         let plan = StatementPlan(sql: statement.sql, tag: statement.tag, revision: revision, settingsEpoch: planner.settingsEpoch)
         plan.migrations = scopeMigrations
         plan.writes = statement.writes

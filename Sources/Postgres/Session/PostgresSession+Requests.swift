@@ -70,6 +70,7 @@ extension PostgresSession {
         if name.isEmpty { prepared[name] = nil }
         let types = try oids.map { oid in
             guard oid == 0 || PostgresType(oid: oid).facts != nil else {
+                if let type = currentScope().userType(oid: oid) { return type }
                 throw PostgresError("42704", "type with OID \(oid) does not exist")
             }
             return oid == 0 ? PostgresType.unknown : PostgresType(oid: oid)

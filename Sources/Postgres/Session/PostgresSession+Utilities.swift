@@ -128,7 +128,8 @@ extension PostgresSession {
     // MARK: Prepared statements
 
     private func prepare(_ entry: ParseTree.Entry) throws -> StatementOutcome {
-        let types = try entry.node.nodes("argtypes").map { try PostgresType(typeName: $0).base }
+        currentScope()
+        let types = try entry.node.nodes("argtypes").map { try PostgresType(typeName: $0, context).base }
         let charge = SessionCharge(shared.memory)
         try charge.set(1_024 + ParseTree.estimatedBytes(of: entry.text), for: "a statement")
         try prepare(

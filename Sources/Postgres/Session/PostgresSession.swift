@@ -45,7 +45,9 @@ final class PostgresSession: @unchecked Sendable {
     /// - Throws: if the startup packet has an invalid setting or an unknown database.
     init(_ control: SessionControl, _ endpoint: PostgresEndpoint, _ shared: SharedSessionState) throws {
         guard endpoint.databases.isEmpty || endpoint.databases.contains(control.request.database) else {
-            throw PostgresError("3D000", "database \"\(control.request.database)\" does not exist")
+            throw PostgresError(
+                "3D000", "database \"\(control.request.database)\" does not exist",
+                hint: "This listener accepts \(endpoint.databases.joined(separator: ", ")) (api.pg.databases).")
         }
         (self.control, self.endpoint, self.shared) = (control, endpoint, shared)
         connection = SessionConnection(control, memory: shared.memory)
@@ -77,6 +79,9 @@ final class PostgresSession: @unchecked Sendable {
         do {
             reportVariables()
             output.backendKey(control.key)
+            if endpoint.databases.isEmpty, let warning = shared.databaseNames.note(control.request.database, logger: shared.logger) {
+                send(notice: warning)
+            }
             try sendReady()
             while try step() {}
         } catch {
@@ -131,7 +136,10 @@ final class PostgresSession: @unchecked Sendable {
     }
 
     func describe(_ error: any Error) -> PostgresError {
-        let described = PostgresError(error, schema: schema.declared)
+        var described = PostgresError(error, schema: schema.declared)
+        if let error = error as? StoreError, error.code == .constraintFailed {
+            described.addDetails(of: error, in: currentScope(), context)
+        }
         guard described.code == "42P01", !shared.node.availability.hasSynced else { return described }
         // A new host does not know yet which tables exist.
         var unknown = PostgresError("55000", "this host has not synced with its cluster yet, and does not know the relation")

@@ -18,6 +18,7 @@ final class SharedSessionState: Sendable {
     let logger: Logger
     let identities: IdentityAllocator
     let locks = AdvisoryLocks()
+    let databaseNames = DatabaseNames()
     /// In microseconds since 1970.
     let startTime = wallClockMicroseconds()
     /// Statements that sleep or wait for an advisory lock.
@@ -43,7 +44,7 @@ final class SharedSessionState: Sendable {
 
     func catalog(of schema: SessionSchema, for rights: Rights?) -> SchemaCatalog {
         if let known = catalogs.withLock({ $0.last { $0.revision == schema.revision && $0.rights == rights }?.catalog }) { return known }
-        let catalog = SchemaCatalog(schema.declared)
+        let catalog = SchemaCatalog(schema.declared, partOf: rights == nil ? nil : node.sessionSQL(for: .anonymous).schema().declared)
         catalogs.withLock { catalogs in
             // Revisions grow, and a session keeps the catalog that it still uses.
             catalogs.removeAll { $0.revision + 1 < schema.revision }

@@ -2,7 +2,8 @@ import PatinaCore
 import PatinaPostgresTypes
 import PatinaStore
 
-/// A statement in SQLite's dialect. It runs as written, so only its tokens are examined, for what the protocol must describe.
+/// A statement in SQLite's dialect. Apart from `CorrosionSyntax`, it runs as written,
+/// so only its tokens are examined, for what the protocol must describe.
 struct SQLiteStatement {
     /// A piece of a query text.
     enum Part {
@@ -20,6 +21,10 @@ struct SQLiteStatement {
 
     /// The text, with `$1` replaced by `?1`, because SQLite numbers the former in order of appearance.
     let sql: String
+    /// The text as written, if it may be meant for PostgreSQL's catalogue.
+    let catalogQuery: String?
+    /// Why `sql` cannot run.
+    let refusal: PostgresError?
     /// The tokens. Keywords and names are in lower case and without quotes.
     private let words: [String]
     /// The tokens as written.
@@ -53,7 +58,10 @@ struct SQLiteStatement {
         }
     }
 
-    private init(_ bytes: [UInt8], _ tokens: [SQLScanner.Token]) throws {
+    private init(_ source: [UInt8], _ sourceTokens: [SQLScanner.Token]) throws {
+        let rewritten = CorrosionSyntax(source, sourceTokens)
+        let (bytes, tokens) = (rewritten.bytes, rewritten.tokens)
+        (catalogQuery, refusal) = (rewritten.catalogQuery, rewritten.refusal)
         let scanner = SQLScanner(bytes)
         var (sql, words, texts, depths, numbers) = ([UInt8](), [String](), [String](), [Int](), [Int]())
         var (depth, highest, end) = (0, 0, tokens.first?.range.lowerBound ?? 0)
@@ -78,7 +86,6 @@ struct SQLiteStatement {
             var text = written(token)
             var number = 0
             if token.kind == .parameter {
-                guard !text.contains("::") else { throw PostgresError("42601", "SQLite's dialect has no :: operator: use CAST") }
                 let explicit = (text.first == "$" && hasPositions) || text.first == "?" ? Int(text.dropFirst()) : nil
                 number = explicit ?? named[text] ?? highest + 1
                 guard (1...Self.parameterLimit).contains(number) else { throw PostgresError("42P02", "there is no parameter \(text)") }

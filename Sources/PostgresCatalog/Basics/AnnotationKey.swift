@@ -31,7 +31,9 @@ enum AnnotationKey: String {
     case term = "pg.term"
     case operatorClass = "pg.class"
     case nullOrder = "pg.nulls"
-    /// Marks an empty table that stands for a view, a sequence or a type.
+    /// `disabled` after DISABLE TRIGGER ALL. The store then enforces no foreign key for writes to the table.
+    case triggers = "pg.triggers"
+    /// Marks an empty table that stands for a view, a sequence, a type or an extension.
     case kind = "pg.kind"
     case query = "pg.query"
     /// The relations that a view reads, or the labels of an enumeration.

@@ -16,6 +16,8 @@ struct CatalogOID {
     static let (pgType, pgProc, pgClass): (UInt32, UInt32, UInt32) = (1247, 1255, 1259)
     static let (pgAttrdef, pgConstraint, pgNamespace): (UInt32, UInt32, UInt32) = (2604, 2606, 2615)
 
+    static let pgExtension: UInt32 = 3079
+
     /// Clients write OIDs into SQL as int4 constants, so they stay below 2^31.
     private static let range: Range<UInt32> = 100_000..<0x7FFF_FFFF
     private var taken: Set<UInt32> = []

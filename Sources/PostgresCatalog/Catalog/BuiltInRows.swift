@@ -12,6 +12,7 @@ enum BuiltInRows {
         case "pg_attribute": attributes
         case "pg_type": types
         case "pg_proc": procedures
+        case "pg_cast": casts
         default: make(relation.name, addSmallSets)
         }
     }
@@ -64,6 +65,21 @@ enum BuiltInRows {
             ])
             rows.amend(["proparallel": "s", "pronargs": procedure.parameters.count, "prorettype": procedure.result.oid])
             rows.amend(["proargtypes": procedure.parameters.map(\.oid).vector, "prosrc": procedure.name])
+        }
+    }
+
+    private static let casts = make("pg_cast") { rows in
+        let types = PostgresTypeFacts.all.map { PostgresType(oid: $0.oid) }
+        for source in types {
+            for target in types {
+                guard let context = FunctionLibrary.listedCast(from: source, to: target) else { continue }
+                let code = context == .implicit ? "i" : context == .assignment ? "a" : "e"
+                // pg_dump leaves out objects whose OIDs are below 16384.
+                rows.add([
+                    "oid": 10_000 + rows.rows.count, "castsource": source.oid, "casttarget": target.oid, "castcontext": code,
+                    "castmethod": "i",
+                ])
+            }
         }
     }
 

@@ -66,6 +66,7 @@ extension CatalogRowSource {
             rows.amend(["udt_catalog": session.database, "udt_schema": "pg_catalog", "udt_name": type.name, "is_self_referencing": "NO"])
             rows.amend(["is_identity": "NO", "identity_cycle": "NO", "is_generated": "NEVER", "is_updatable": "NO"])
             describe(type, in: &rows)
+            if type.enumeration != nil { rows.amend(["udt_schema": "public", "data_type": type.isArray ? "ARRAY" : "USER-DEFINED"]) }
         }
         for table in tables + views {
             for column in table.columns {

@@ -140,6 +140,7 @@ extension CatalogRowSource {
             if let text { rows.add(["objoid": oid, "classoid": catalog, "objsubid": column, "description": text]) }
         }
         add(CatalogOID.publicNamespace, in: CatalogOID.pgNamespace, scope.comment(on: CatalogOID.publicNamespace))
+        for entry in catalog.extensions { add(entry.oid, in: CatalogOID.pgExtension, entry.comment) }
         for table in catalog.tables {
             let isType = table.kind == .enumeration || table.kind == .composite
             add(isType ? table.typeOID : table.oid, in: isType ? CatalogOID.pgType : CatalogOID.pgClass, table.comment)
@@ -192,7 +193,7 @@ extension CatalogScope {
         case .index(let index, _): index.annotations[.comment]
         case .sequence(let sequence): sequence.comment
         case .constraint(let constraint, _): constraint.comment
-        default: oid == CatalogOID.publicNamespace ? "standard public schema" : nil
+        default: oid == CatalogOID.publicNamespace ? "standard public schema" : catalog.extensions.first { $0.oid == oid }?.comment
         }
     }
 }

@@ -62,6 +62,22 @@ struct CatalogRowSource {
                 rows.amend(["rolcreatedb": false, "rolcanlogin": name == session.user, "rolreplication": false, "rolbypassrls": false])
                 rows.amend(["rolconnlimit": -1, "rolpassword": rows.relation.isView ? "********" : nil])
             }
+        case "pg_extension":
+            for entry in catalog.extensions {
+                let isCreated = entry.declared != nil
+                rows.add([
+                    "oid": entry.oid, "extname": entry.name, "extowner": isCreated ? session.roleOID : system, "extversion": entry.version,
+                ])
+                rows.amend([
+                    "extnamespace": isCreated ? CatalogOID.publicNamespace : CatalogOID.systemNamespace, "extrelocatable": isCreated,
+                ])
+            }
+        case "pg_available_extensions", "pg_available_extension_versions":
+            for entry in CatalogExtension.available {
+                let installed = catalog.extensions.first { $0.name == entry.name }?.version
+                rows.add(["name": entry.name, "default_version": entry.version, "version": entry.version, "comment": entry.comment])
+                rows.amend(["installed_version": installed, "installed": installed != nil])
+            }
         case "pg_user", "pg_shadow":
             rows.add(["usename": session.user, "usesysid": session.roleOID, "usecreatedb": false, "usesuper": false, "userepl": false])
             rows.amend(["usebypassrls": false, "passwd": "********"])

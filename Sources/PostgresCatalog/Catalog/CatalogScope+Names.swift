@@ -25,6 +25,22 @@ extension CatalogScope: ObjectNames {
         }
     }
 
+    /// It ignores the search path, so that stored definitions find their types in every session.
+    package func userType(named name: String) throws -> PostgresType? {
+        if let type = catalog.enumeration(named: name) { return type }
+        guard catalog.type(named: name) == nil, relationOID(schema: "pg_catalog", name: name) == nil else {
+            throw PostgresError.unsupported("a value of the composite type \(name)", hint: "Use separate columns, or jsonb.")
+        }
+        return name.hasPrefix("_") ? catalog.enumeration(named: String(name.dropFirst()))?.array : nil
+    }
+
+    package func userType(oid: UInt32) -> PostgresType? {
+        guard case .type(let table, let isArray) = catalog.objects[oid], table.kind == .enumeration else { return nil }
+        return catalog.enumeration(named: table.name).flatMap { isArray ? $0.array : $0 }
+    }
+
+    package func publicName(_ name: String) -> String { qualified(name) }
+
     /// Returns nil if there is no such object.
     func findOID(named text: String, as type: PostgresType) throws -> UInt32? {
         if type.base == .regtype { return typeOID(named: text) }
@@ -59,7 +75,10 @@ extension CatalogScope: ObjectNames {
     /// The name as `format_type` prints it.
     func typeName(_ type: PostgresType) -> String? {
         if type.facts != nil { return type.sqlName }
-        if case .type(let table, let isArray) = catalog.objects[type.oid] { return qualified(table.name) + (isArray ? "[]" : "") }
+        if case .type(let table, let isArray) = catalog.objects[type.oid] {
+            let isShadowed = PostgresType(name: table.name) != nil
+            return (isShadowed ? "public." + PostgresIdentifier.quoted(table.name) : qualified(table.name)) + (isArray ? "[]" : "")
+        }
         return SystemRelation.all.first { $0.typeOID == type.oid }.map { qualified($0.name, in: $0.schema) }
     }
 }

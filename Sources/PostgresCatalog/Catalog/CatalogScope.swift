@@ -21,7 +21,10 @@ package final class CatalogScope: RelationScope, Sendable {
     package var library: FunctionLibrary { session.library ?? .withCatalog }
 
     package func relation(schema: String?, name: String) throws -> Relation? {
-        guard let oid = relationOID(schema: schema, name: name) else { return nil }
+        guard let oid = relationOID(schema: schema, name: name) else {
+            guard SystemRelation.isAbsent(name, schema: schema ?? "pg_catalog") else { return nil }
+            throw PostgresError.unsupported("the system relation \(name)")
+        }
         if let system = SystemRelation.byOID[oid] { return Self.relation(system) }
         switch catalog.objects[oid] {
         case .table(let table) where table.kind != .composite: return relation(table)
@@ -69,11 +72,18 @@ package final class CatalogScope: RelationScope, Sendable {
         }
         for index in table.indexes where index.isUnique {
             guard index.predicate == nil, index.terms.allSatisfy({ $0.column > 0 }) else {
-                relation.hasOtherUniqueIndexes = true
+                relation.inferIndexes = { try IndexInference(scope: .of($1), context: $1, table: table).indexes(selectedBy: $0) }
                 continue
             }
             let (names, isPhysical) = (table.names(of: index.terms.map(\.column)), index.isPrimary && !table.declared.hasHiddenKey)
             relation.keys.append(Relation.Key(name: index.name, columns: names, isPrimary: index.isPrimary, isPhysical: isPhysical))
+        }
+        if let key = table.primaryKey, key.isTableKey, table.declared.keyConflictAction == nil, session.mayRead(table.name) {
+            let columns = table.names(of: key.columns)
+            relation.duplicateKeyError = { [name = table.name, constraint = key.name] values, context in
+                let text = try? Self.of(context).describe(key: columns, values, of: name, constraint: constraint, context)
+                return .duplicateKey(text, table: name, constraint: constraint)
+            }
         }
         relation.referencingTables = catalog.children(of: table).map(\.name)
         return relation
@@ -95,7 +105,18 @@ package final class CatalogScope: RelationScope, Sendable {
         return result
     }
 
+    /// A table that the agent maintains in SQLite. It is in `pg_catalog`, so that dumps and migration tools leave it alone.
+    private static func relation(ofAgent system: SystemRelation) -> Relation {
+        var columns = system.columns.enumerated().map {
+            RelationColumn(name: $1.name, number: $0 + 1, stored: StoredType(declared: "", annotated: $1.type))
+        }
+        // SQLite compares the name of a service without case.
+        for place in columns.indices { columns[place].hasCollation = columns[place].name == "name" }
+        return Relation(oid: system.oid, schema: system.schema, name: system.name, source: .table, columns: columns)
+    }
+
     private static func relation(_ system: SystemRelation) -> Relation {
+        if system.name.hasPrefix("__patina_") { return relation(ofAgent: system) }
         var columns = system.columns.enumerated().map { RelationColumn(name: $1.name, number: $0 + 1, type: $1.type) }
         if !system.isView {
             columns += [RelationColumn(name: "tableoid", number: -6, type: .oid), RelationColumn(name: "xmin", number: -2, type: .xid)]

@@ -48,6 +48,7 @@ struct DefaultDraft {
         case .date where clocks.contains(text) || text == "CURRENT_DATE": return "CURRENT_DATE"
         case .uuid where text == "gen_random_uuid()", .text where text == "gen_random_uuid()" || text == "(gen_random_uuid())::text":
             return PostgresShorthand.randomUUID
+        case .uuid where text == "uuid_generate_v4()" || text == "public.uuid_generate_v4()": return PostgresShorthand.randomUUID
         case .float where text == "random()": return "((random() & 9007199254740991) / 9007199254740992.0)"
         default: return nil
         }
@@ -76,7 +77,9 @@ struct ColumnDraft {
     }
 
     /// `character` without a length would be read back with the length 1.
-    static func recordedName(of type: PostgresType) -> String { type == .bpchar ? "bpchar" : type.sqlName }
+    static func recordedName(of type: PostgresType) -> String {
+        type == .bpchar ? "bpchar" : (type.enumeration == nil ? "" : "public.") + type.sqlName
+    }
 
     mutating func annotate(_ key: AnnotationKey, _ value: String?) { declared.annotations[key: key.rawValue] = value }
 
@@ -95,8 +98,8 @@ struct ColumnDraft {
 
 extension CatalogTable {
     /// A table that a statement is still defining. Its OIDs mean nothing.
-    convenience init(draft: DeclaredTable) {
+    convenience init(draft: DeclaredTable, in catalog: SchemaCatalog) {
         var oids = CatalogOID()
-        self.init(draft, oids: &oids)
+        self.init(draft, enumerations: catalog.enumerations, oids: &oids)
     }
 }

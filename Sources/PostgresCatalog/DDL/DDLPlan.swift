@@ -27,6 +27,6 @@ package struct DDLPlan: Sendable {
     /// Throws the error, or only reports it if the statement has IF EXISTS or IF NOT EXISTS.
     mutating func fail(_ code: String, _ message: String, unless isTolerated: Bool) throws {
         guard isTolerated else { throw PostgresError(code, message) }
-        notice(message + ", skipping", code: ["42P06", "42P07", "42701"].contains(code) ? code : "00000")
+        notice(message + ", skipping", code: ["42P06", "42P07", "42701", "42710"].contains(code) ? code : "00000")
     }
 }

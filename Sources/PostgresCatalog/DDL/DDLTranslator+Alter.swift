@@ -10,10 +10,10 @@ extension DDLTranslator {
     private static let conversionColumn = "patina_converted"
     /// The most actions in one ALTER TABLE.
     private static let actionLimit = 1_600
-    /// Actions that tune PostgreSQL's storage or planner.
+    /// Actions that tune PostgreSQL's storage or planner, or that concern objects which no table has here.
     private static let ineffectiveActions = [
         "AT_SetStatistics", "AT_SetStorage", "AT_SetCompression", "AT_SetOptions", "AT_ResetOptions", "AT_ClusterOn", "AT_DropCluster",
-        "AT_DropOids", "AT_SetLogged", "AT_ValidateConstraint", "AT_DisableRowSecurity",
+        "AT_DropOids", "AT_SetLogged", "AT_ValidateConstraint", "AT_DisableRowSecurity", "AT_DisableTrigUser", "AT_EnableTrigUser",
     ]
 
     mutating func alterTable(_ node: ParseNode) throws {
@@ -40,7 +40,9 @@ extension DDLTranslator {
     }
 
     private mutating func alter(_ draft: inout DeclaredTable, _ action: ParseNode) throws {
-        let (kind, name, table) = (action.string("subtype") ?? "AT_AddColumn", action.string("name") ?? "", CatalogTable(draft: draft))
+        let (kind, name, table) = (
+            action.string("subtype") ?? "AT_AddColumn", action.string("name") ?? "", CatalogTable(draft: draft, in: catalog)
+        )
         let cascades = action.string("behavior") == "DROP_CASCADE"
         switch kind {
         case "AT_AddColumn": try addColumn(action, to: &draft)
@@ -78,6 +80,12 @@ extension DDLTranslator {
             "AT_DropIdentity":
             let column = try column(name, of: table)
             draft.columns[column.number - 1] = try alter(column, of: table, action, kind: kind)
+        case "AT_DisableTrigAll", "AT_EnableTrigAll":
+            // A table's only triggers are those of foreign keys. Tools switch them for all tables, most of which need no schema change.
+            let hasTriggers = !catalog.children(of: table).isEmpty || table.constraints.contains { $0.foreignKey != nil }
+            let state = kind == "AT_DisableTrigAll" && hasTriggers ? "disabled" : nil
+            if state != draft.annotations[.triggers] { alter(draft, [AnnotationKey.triggers.action(state)]) }
+            draft.annotations[key: AnnotationKey.triggers.rawValue] = state
         case _ where Self.ineffectiveActions.contains(kind): break
         default: throw action.unsupported("the action \(kind.dropFirst("AT_".count)) of ALTER TABLE")
         }
@@ -86,6 +94,7 @@ extension DDLTranslator {
     private mutating func addColumn(_ action: ParseNode, to draft: inout DeclaredTable) throws {
         let name = try action.child("def").string("colname") ?? ""
         guard draft.column(named: name) == nil else {
+            if CatalogTable(draft: draft, in: catalog).column(named: name) == nil { throw Self.caseRefusal(name) }
             return try plan.fail(
                 "42701", "column \"\(name)\" of relation \"\(draft.name)\" already exists", unless: action.flag("missing_ok"))
         }
@@ -103,7 +112,7 @@ extension DDLTranslator {
                 let message = quotedText("column \"\(name)\" of relation \"\(draft.name)\" contains null values")
                 plan.steps.append(.postgres("SELECT patina_raise('23502', \(message)) FROM public.\(quoted(draft.name)) LIMIT 1"))
             }
-            alter(draft, ["ADD COLUMN " + (try definition(of: column, in: CatalogTable(draft: draft)))])
+            alter(draft, ["ADD COLUMN " + (try definition(of: column, in: CatalogTable(draft: draft, in: catalog)))])
         }
         for constraint in column.constraints {
             let definition = try definition(of: constraint, in: &draft)

@@ -31,7 +31,7 @@ extension DDLTranslator {
             }
         }
         var draft = try draftTable(name, columns)
-        let table = CatalogTable(draft: draft)
+        let table = CatalogTable(draft: draft, in: catalog)
         var definitions = try columns.map { try definition(of: $0, in: table) }
         // A foreign key may refer to a key of its own table that is written after it.
         func isForeign(_ constraint: ConstraintDraft) -> Bool { constraint.node.string("contype") == "CONSTR_FOREIGN" }
@@ -45,6 +45,7 @@ extension DDLTranslator {
         guard !columns.isEmpty else { throw PostgresError.unsupported("a relation without columns") }
         var seen: BytewiseSet = []
         for column in columns.map(\.declared.name) where !seen.insert(folded(column)).inserted {
+            guard columns.count(where: { $0.declared.name === column }) > 1 else { throw Self.caseRefusal(column) }
             throw PostgresError("42701", "column \"\(column)\" specified more than once")
         }
         return DeclaredTable(id: name, name: name, columns: columns.map(\.declared))
@@ -214,7 +215,7 @@ extension DDLTranslator {
     func standaloneOptions(_ options: [ParseNode], width: IdentityWidth) throws -> [(AnnotationKey, String)] {
         var (width, annotations): (IdentityWidth, [(AnnotationKey, String)]) = (width, [])
         for option in options where option.string("defname") == "as" {
-            guard let chosen = IdentityWidth(try PostgresType(typeName: option.child("arg"))) else {
+            guard let chosen = IdentityWidth(try PostgresType(typeName: option.child("arg"), context)) else {
                 throw PostgresError("22023", "sequence type must be smallint, integer, or bigint")
             }
             (width, annotations) = (chosen, [(.type, chosen.type.sqlName)])
@@ -238,9 +239,11 @@ extension DDLTranslator {
         plan.tag = "CREATE TYPE"
         let name = try node.node("typevar").map(newName) ?? newName(node.strings("typeName"))
         guard catalog.type(named: name) == nil else { throw PostgresError("42710", "type \"\(name)\" already exists") }
+        if catalog.tables.contains(where: { $0.kind == .enumeration && folded($0.name) === folded(name) }) { throw Self.caseRefusal(name) }
         if node.kind == "CreateEnumStmt" {
             let labels = node.strings("vals")
-            guard Set(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
+            try labels.forEach(Self.check(label:))
+            guard BytewiseSet(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
             return createObject(.enumeration, name, annotations: AnnotationKey.list.clause(AnnotationKey.encode(labels)))
         }
         _ = try reserve(name)

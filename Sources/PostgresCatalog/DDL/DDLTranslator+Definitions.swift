@@ -12,12 +12,7 @@ extension DDLTranslator {
     ]
 
     func columnType(_ node: ParseNode) throws -> PostgresType {
-        let name = node.strings("names").last ?? ""
-        if PostgresType(name: name) == nil, catalog.type(named: name) != nil {
-            throw PostgresError.unsupported(
-                "a column of the user-defined type \(name)", hint: "Use text with a CHECK constraint, or jsonb.", position: node.position)
-        }
-        let type = try PostgresType(typeName: node)
+        let type = try PostgresType(typeName: node, context)
         guard (try? StoredType.declaration(of: type)) != nil else { throw node.unsupported("a column of type \(type)") }
         return type
     }
@@ -148,7 +143,7 @@ extension DDLTranslator {
 
     /// The text of a table constraint. It also enters the constraint into the draft, where later ones can see it.
     mutating func definition(of constraint: ConstraintDraft, in draft: inout DeclaredTable) throws -> String {
-        let (node, table) = (constraint.node, CatalogTable(draft: draft))
+        let (node, table) = (constraint.node, CatalogTable(draft: draft, in: catalog))
         let kind = node.string("contype") ?? ""
         let written = constraint.column.map { [$0] } ?? node.strings(kind == "CONSTR_FOREIGN" ? "fk_attrs" : "keys")
         let columns = kind == "CONSTR_CHECK" ? [] : try written.map { try keyColumn($0, of: table, at: node.position) }
@@ -172,6 +167,8 @@ extension DDLTranslator {
                 (text, label, entry) = ("UNIQUE (\(list))", "key", .unique(ids))
             } else if table.primaryKey == nil {
                 (text, label, entry, names) = ("PRIMARY KEY (\(list))", "pkey", .primaryKey(ids), [])
+            } else if let old = table.primaryKey, droppedNames.contains(folded(old.name)) {
+                throw node.unsupported("replacing the primary key with which a table was created")
             } else {
                 throw PostgresError("42P16", "multiple primary keys for table \"\(table.name)\" are not allowed", position: node.position)
             }
@@ -214,7 +211,8 @@ extension DDLTranslator {
         guard referenced.count == columns.count else {
             throw PostgresError("42830", "number of referencing and referenced columns for foreign key disagree")
         }
-        for (own, other) in zip(columns, referenced) where own.type.kind != other.type.kind {
+        for (own, other) in zip(columns, referenced)
+        where own.type.kind != other.type.kind || own.type.enumeration !== other.type.enumeration {
             throw PostgresError(
                 "42804", "foreign key constraint cannot be implemented",
                 detail: "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(own.type) and \(other.type).")

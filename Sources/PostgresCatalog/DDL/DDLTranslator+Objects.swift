@@ -8,13 +8,14 @@ import PatinaSchema
 extension DDLTranslator {
     mutating func drop(_ node: ParseNode) throws {
         let noun = (node.string("removeType") ?? "").dropFirst("OBJECT_".count).lowercased()
+        if noun == "extension" { return try dropExtensions(node) }
         guard ["table", "view", "index", "sequence", "type"].contains(noun) else { throw refusal(of: node) }
         plan.tag = "DROP " + noun.uppercased()
         let (cascades, ifExists) = (node.string("behavior") == "DROP_CASCADE", node.flag("missing_ok"))
         var tables: [CatalogTable] = []
         for name in node.nodes("objects").map({ noun == "type" ? $0.strings("names") : $0.strings("items") }) {
             if noun == "type" {
-                if let type = try userType(name, ifExists: ifExists) { plan.run("DROP TABLE " + quoted(type.declared.name)) }
+                if let type = try userType(name, ifExists: ifExists) { try drop(type: type, cascades: cascades) }
                 continue
             }
             switch try existing(name, noun: noun, ifExists: ifExists) {
@@ -71,7 +72,7 @@ extension DDLTranslator {
         plan.run("DROP TABLE " + quoted(storage.name))
     }
 
-    private mutating func userType(_ name: [String], ifExists: Bool = false) throws -> CatalogTable? {
+    mutating func userType(_ name: [String], ifExists: Bool = false) throws -> CatalogTable? {
         if let type = catalog.type(named: name.last ?? ""), type.kind == .enumeration || type.kind == .composite { return type }
         try plan.fail("42704", "type \"\(name.joined(separator: "."))\" does not exist", unless: ifExists)
         return nil
@@ -146,6 +147,9 @@ extension DDLTranslator {
         case ("COLUMN", .table(let table)):
             let column = try column(old, of: table)
             try refuse(views(using: column, of: table))
+            if table.column(named: new) == nil, folded(new) !== folded(old), table.declared.column(named: new) != nil {
+                throw Self.caseRefusal(new)
+            }
             alter(table.declared, ["RENAME COLUMN \(quoted(column.name)) TO \(quoted(new))"])
         case ("TABCONSTRAINT", .table(let table)): try renameConstraint(old, of: table, to: new)
         case ("TABLE", .table(let table)), ("VIEW", .table(let table)):
@@ -190,6 +194,7 @@ extension DDLTranslator {
         case "COLUMN":
             let table = try table(name.dropLast(), kinds: [.table, .view, .composite])
             alter(table.declared, column: try column(name.last ?? "", of: table).name, [action])
+        case "EXTENSION": if let table = try storage(ofExtension: node.child("object")) { alter(table, [action]) }
         case "TABCONSTRAINT":
             let table = try table(name.dropLast())
             let constraint = try constraint(name.last ?? "", of: table)

@@ -56,6 +56,8 @@ package struct DDLTranslator {
         case "CreateSeqStmt": try createSequence(node)
         case "AlterSeqStmt": try alterSequence(node)
         case "CreateEnumStmt", "CompositeTypeStmt": try createType(node)
+        case "AlterEnumStmt": try addLabel(node)
+        case "CreateExtensionStmt": try createExtension(node)
         case "ConstraintsSetStmt": try setConstraints(node)
         case "CreateSchemaStmt" where node.string("schemaname") == "public":
             plan.tag = "CREATE SCHEMA"
@@ -127,9 +129,15 @@ package struct DDLTranslator {
         newNames.contains(folded(name)) || (catalog.isTaken(name) && !droppedNames.contains(folded(name)))
     }
 
+    /// SQLite ignores the case of names.
+    static func caseRefusal(_ name: String) -> PostgresError {
+        .unsupported("the name \"\(name)\", which differs from another only in case,")
+    }
+
     /// Reserves the name of a new relation. Returns false, with a notice, if it exists and IF NOT EXISTS tolerates that.
     mutating func reserve(_ name: String, ifNotExists: Bool = false) throws -> Bool {
         guard isTaken(name) else { return newNames.insert(folded(name)).inserted }
+        if !newNames.contains(folded(name)), catalog.relationOID(named: name) == nil { throw Self.caseRefusal(name) }
         try plan.fail("42P07", "relation \"\(name)\" already exists", unless: ifNotExists)
         return false
     }

@@ -32,6 +32,9 @@ final class SystemRelation: Sendable {
 
     private static let patinaViews = """
         patina_identity_ranges 12900 node:text data_type:regtype first_value:int8 last_value is_local:bool is_retired is_overlapping
+        __patina_members 12904 actor:bytea address:text generation:int8 host:text region state since:int8 rtt_class
+        __patina_services 12908 node:text id name address port:int8 endpoint:text weight:int8 status:text healthy:bool tags:jsonb meta
+         region:text
         """
 
     /// A relation begins on a line that is not indented, with its name and its OID. Each column is `name:type`, or only `name` if it has

@@ -8,6 +8,7 @@ package struct CatalogSession: Sendable {
     package var searchPath = ["$user", "public"]
     /// Takes the name of a table.
     package var mayWrite: @Sendable (String) -> Bool = { _ in true }
+    package var mayRead: @Sendable (String) -> Bool = { _ in true }
     package var mayChangeSchema = true
     package var sequences: SessionSequences?
     /// Supplies the rows of `pg_settings`, `pg_stat_activity`, `pg_stat_ssl` and `pg_locks`, by the name of the view.

@@ -43,9 +43,9 @@ struct CatalogColumn: Sendable {
         CatalogOID.collations.first { $0.name === declared.annotations[.collation] }?.oid ?? type.facts?.collationOID ?? 0
     }
 
-    init(_ declared: DeclaredColumn, number: Int, isKey: Bool) {
+    init(_ declared: DeclaredColumn, number: Int, isKey: Bool, enumerations: BytewiseDictionary<PostgresType>) {
         // The annotation is obsolete if the type has since been changed in SQLite's dialect.
-        let annotated = declared.annotations[.type].flatMap { PostgresType(sqlName: $0) }.flatMap { type in
+        let annotated = declared.annotations[.type].flatMap { enumerations[$0] ?? PostgresType(sqlName: $0) }.flatMap { type in
             (try? StoredType.declaration(of: type)).map(Self.normalized) == Self.normalized(declared.type) ? type : nil
         }
         (self.declared, self.number, isNotNull) = (declared, number, declared.isNotNull || isKey)
@@ -140,11 +140,12 @@ final class CatalogTable: Sendable {
     func column(number: Int) -> CatalogColumn? { number >= 1 && number <= columns.count ? columns[number - 1] : nil }
     func names(of numbers: [Int]) -> [String] { numbers.compactMap { column(number: $0)?.name } }
 
-    init(_ table: DeclaredTable, oids: inout CatalogOID) {
+    /// - Parameter enumerations: by the names that columns record.
+    init(_ table: DeclaredTable, enumerations: BytewiseDictionary<PostgresType>, oids: inout CatalogOID) {
         let kind = table.annotations[.kind].flatMap(Kind.init).flatMap { table.name.utf8.starts(with: $0.prefix.utf8) ? $0 : nil } ?? .table
         (declared, self.kind, name) = (table, kind, String(decoding: table.name.utf8.dropFirst(kind.prefix.utf8.count), as: UTF8.self))
         (oid, typeOID, arrayTypeOID) = (oids.make(table.id), oids.make(table.id, "type"), oids.make(table.id, "array"))
-        columns = kind == .sequence || kind == .enumeration ? [] : Self.columns(of: table, oid: oid, &oids)
+        columns = kind == .sequence || kind == .enumeration ? [] : Self.columns(of: table, oid: oid, enumerations, &oids)
         (indexes, constraints) = Self.indexesAndConstraints(of: table, &oids)
     }
 
@@ -160,11 +161,14 @@ final class CatalogTable: Sendable {
             increment: number(.increment, limit: width.rangeSize), storedTable: table)
     }
 
-    private static func columns(of table: DeclaredTable, oid: UInt32, _ oids: inout CatalogOID) -> [CatalogColumn] {
+    private static func columns(
+        of table: DeclaredTable, oid: UInt32, _ enumerations: BytewiseDictionary<PostgresType>, _ oids: inout CatalogOID
+    ) -> [CatalogColumn] {
         var keys = table.primaryKey
         for constraint in table.constraints { if case .primaryKey(let columns) = constraint.kind { keys += columns } }
         return table.columns.enumerated().map { position, declared in
-            var column = CatalogColumn(declared, number: position + 1, isKey: keys.containsBytewise(declared.id))
+            var column = CatalogColumn(
+                declared, number: position + 1, isKey: keys.containsBytewise(declared.id), enumerations: enumerations)
             if let identity = declared.annotations[.identity], let width = IdentityWidth(column.type) {
                 let name = declared.annotations[.sequence] ?? "\(table.name)_\(declared.name)_seq"
                 column.sequence = sequence(

@@ -36,9 +36,9 @@ struct ExpressionPrinter {
             guard let found = node.strings("fields").last.flatMap(column) else { throw node.unsupported("this column reference") }
             return Printed(text: PostgresIdentifier.quoted(found.name), type: found.type)
         case "TypeCast":
-            let (argument, type) = (try node.child("arg"), try PostgresType(typeName: node.child("typeName")))
+            let (argument, type) = (try node.child("arg"), try PostgresType(typeName: node.child("typeName"), context))
             if argument.kind == "A_ArrayExpr", argument.nodes("elements").isEmpty {
-                return Printed(text: "ARRAY[]::\(type.sqlName)", type: type)
+                return Printed(text: "ARRAY[]::\(type.enumeration == nil ? type.sqlName : name(of: type))", type: type)
             }
             return cast(try print(argument), to: type)
         case "A_Expr": return try operation(node)
@@ -79,7 +79,7 @@ struct ExpressionPrinter {
     }
 
     private func constant(_ literal: String?, _ type: PostgresType) -> Printed {
-        let name = Self.name(of: type)
+        let name = name(of: type)
         guard var text = literal else { return Printed(text: "NULL::\(name)", type: type) }
         if type.kind != .objectName, let bytes = try? type.text(type.parse(text: Array(text.utf8), context), context) {
             text = String(decoding: bytes, as: UTF8.self)
@@ -90,14 +90,15 @@ struct ExpressionPrinter {
     }
 
     /// `character` without a length would mean `character(1)`.
-    private static func name(of type: PostgresType) -> String {
-        type == .bpchar ? "bpchar" : type.element == .bpchar ? "bpchar[]" : type.sqlName
+    private func name(of type: PostgresType) -> String {
+        if type.enumeration != nil, let name = context.objectNames?.name(of: type.oid, as: .regtype) { return name }
+        return type == .bpchar ? "bpchar" : type.element == .bpchar ? "bpchar[]" : type.sqlName
     }
 
     private func cast(_ value: Printed, to type: PostgresType) -> Printed {
         if value.type == .unknown { return constant(value.literal, type) }
         if value.type == type { return value }
-        return Printed(text: "\(isPretty ? wrap(value, below: .atom) : "(\(value.text))")::\(Self.name(of: type))", type: type)
+        return Printed(text: "\(isPretty ? wrap(value, below: .atom) : "(\(value.text))")::\(name(of: type))", type: type)
     }
 
     /// Adds the cast that resolution implies, except between types for which PostgreSQL has mixed operators.
@@ -179,7 +180,9 @@ struct ExpressionPrinter {
         let (name, arguments) = (node.strings("funcname").last ?? "", try node.nodes("args").map(print))
         let function = try library.resolve(function: name, arguments.map(\.type))
         let texts = zip(arguments, function.argumentTypes).map { coerce($0, to: $1).text }
-        return Printed(text: "\(PostgresIdentifier.quoted(name))(\(texts.joined(separator: ", ")))", type: function.resultType)
+        // In PostgreSQL, this function belongs to an extension.
+        let qualified = name == "uuid_generate_v4" ? context.objectNames?.publicName(name) : nil
+        return Printed(text: "\(qualified ?? PostgresIdentifier.quoted(name))(\(texts.joined(separator: ", ")))", type: function.resultType)
     }
 
     private func choice(_ node: ParseNode) throws -> Printed {

@@ -21,6 +21,9 @@ package final class SchemaCatalog: Sendable {
     let tables: [CatalogTable]
     let sequences: [CatalogSequence]
     let objects: [UInt32: Object]
+    /// The enumerations and their array types, by the names that columns record: `public.mood` and `public.mood[]`.
+    let enumerations: BytewiseDictionary<PostgresType>
+    let extensions: [CatalogExtension]
     /// The OIDs of the rows of `pg_class`, by folded name.
     private let relations: BytewiseDictionary<[(name: String, oid: UInt32)]>
     private let tablesByID: BytewiseDictionary<CatalogTable>
@@ -28,12 +31,20 @@ package final class SchemaCatalog: Sendable {
     /// The allocator's generation at which no sequence needed a probe.
     private let probedGeneration = Atomic(-1)
 
-    package init(_ schema: DeclaredSchema) {
+    /// - Parameter whole: the schema with the tables that the client may not see. It may use the enumerations of its columns regardless.
+    package init(_ schema: DeclaredSchema, partOf whole: DeclaredSchema? = nil) {
+        let declared =
+            schema.visibleTables.filter { !CatalogExtension.isStored(as: $0) }
+            + (whole.map { Self.enumerations(of: $0, missingFrom: schema) } ?? [])
         var oids = CatalogOID()
         // OIDs are assigned in the order of the ids, so that every node resolves a collision in the same way.
-        let ordered = schema.visibleTables.sorted { Bytewise($0.id) < Bytewise($1.id) }.map { CatalogTable($0, oids: &oids) }
+        let sorted = declared.sorted { Bytewise($0.id) < Bytewise($1.id) }
+        var ordered = sorted.filter(Self.isEnumeration).map { CatalogTable($0, enumerations: [:], oids: &oids) }
+        let enumerations = BytewiseDictionary(ordered.flatMap(Self.types).map { ("public." + $0.sqlName, $0) })
+        ordered += sorted.filter { !Self.isEnumeration($0) }.map { CatalogTable($0, enumerations: enumerations, oids: &oids) }
+        (self.enumerations, extensions) = (enumerations, CatalogExtension.installed(in: schema, &oids))
         let tablesByID = BytewiseDictionary(ordered.map { ($0.declared.id, $0) })
-        let tables = schema.visibleTables.compactMap { tablesByID[$0.id] }
+        let tables = declared.compactMap { tablesByID[$0.id] }
         var sequences: [CatalogSequence] = []
         var objects: [UInt32: Object] = [:]
         var relations: BytewiseDictionary<[(name: String, oid: UInt32)]> = [:]
@@ -65,6 +76,23 @@ package final class SchemaCatalog: Sendable {
         (self.tables, self.sequences, self.objects, self.relations) = (tables, sequences, objects, relations)
         (self.tablesByID, self.children) = (tablesByID, children)
     }
+
+    private static func isEnumeration(_ table: DeclaredTable) -> Bool { table.annotations[.kind] == CatalogTable.Kind.enumeration.rawValue }
+
+    private static func types(of table: CatalogTable) -> [PostgresType] {
+        let labels = table.declared.annotations.names(.list).map { Array($0.utf8) }
+        let type = PostgresEnumeration(name: table.name, oid: table.typeOID, arrayOID: table.arrayTypeOID, labels: labels).type
+        return [type, type.array].compactMap { $0 }
+    }
+
+    private static func enumerations(of whole: DeclaredSchema, missingFrom schema: DeclaredSchema) -> [DeclaredTable] {
+        let recorded = schema.visibleTables.flatMap(\.columns).compactMap { $0.annotations[.type] }.filter { $0.hasPrefix("public.") }
+        let names = BytewiseSet(
+            recorded.map { CatalogTable.Kind.enumeration.prefix + (SQLToken.all(in: $0).compactMap(\.name).last ?? "") })
+        return whole.visibleTables.filter { isEnumeration($0) && names.contains($0.name) && schema.table(named: $0.name) == nil }
+    }
+
+    func enumeration(named name: String) -> PostgresType? { enumerations["public." + PostgresIdentifier.quoted(name)] }
 
     private static func sequence(storedAs table: CatalogTable, _ tables: BytewiseDictionary<CatalogTable>) -> CatalogSequence {
         let annotations = table.declared.annotations

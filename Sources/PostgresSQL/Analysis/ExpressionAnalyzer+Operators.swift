@@ -64,6 +64,9 @@ extension ExpressionAnalyzer {
 
     func apply(_ name: String, _ left: Term?, _ right: Term, at position: Int?) throws -> Term {
         let (function, operands) = try resolve(name, left, right, at: position)
+        if operands[0].type.kind == .enumeration, name == "=" || name == "<>" {
+            return try apply(name, operands[0].asLabel, operands[1].asLabel, at: position)
+        }
         return Term(calling: function, operands)
     }
 
@@ -96,6 +99,7 @@ extension ExpressionAnalyzer {
             return Term(sql: "(\(other.unchecked) IS NOT NULL)")
         }
         let (equals, operands) = try resolve("=", left, right, at: position)
+        if operands[0].type.kind == .enumeration { return try distinct(operands[0].asLabel, operands[1].asLabel, at: position) }
         if equals.function.native == "=" { return Term(sql: "(\(try operands[0].key()) IS NOT \(try operands[1].key()))") }
         let function = BoundFunction("is distinct from", equals.argumentTypes, .bool, isStrict: false) { call in
             .boolean(call.values.contains(.null) ? call[0] != call[1] : try equals.call(call.values, call.context) != .integer(1))
@@ -137,6 +141,9 @@ extension ExpressionAnalyzer {
         let value = try translation.convert(left, to: comparison.argumentTypes[0])
         let values = element.oid == elementType.oid ? array : try translation.convert(array, to: arrayType)
 
+        if elementType.kind == .enumeration, name == "=" || name == "<>" {
+            return try quantified(name, value.asLabel, values.with(type: .textArray), isAll: isAll, isFilter: isFilter, at: position)
+        }
         // IN can use an index. It gives false where ANY gives NULL for a NULL array, which makes no difference in a filter.
         if isFilter, comparison.function.native == "=", value.column != nil, values.depths == nil, values.traits.isEmpty {
             let unnest = try translation.library.resolve(function: "unnest", [values.type])

@@ -48,7 +48,7 @@ extension ExpressionAnalyzer {
             let tests = try zip(operands, plan.outputs).map { try apply(name, $0, $1.term, at: node.position) }
             if name == (isAll ? "<>" : "="), !tests.isEmpty, tests.allSatisfy({ $0.nativeOperator == name }) {
                 try translation.plans.project(&plan) { outputs in
-                    try zip(outputs, tests).map { try translation.convert($0, to: $1.arguments[1].type).key() }
+                    try zip(outputs, tests).map { try translation.convert($0.asLabel, to: $1.arguments[1].type).key() }
                 }
                 let keys = try tests.map { try $0.arguments[0].key() }
                 return result("((\(keys)) \(isAll ? "NOT IN" : "IN") (\(translation.plans.sql(plan))))", .bool).with(at: left.position)
@@ -71,6 +71,6 @@ extension ExpressionAnalyzer {
         let aggregate = try positioned(at: node.position) { try translation.library.resolve(function: "array_agg", [element]) }
         let empty = emitter.sql(Term(PostgresArray([]).value, aggregate.resultType))
         let sql = "(SELECT coalesce(patina_aggregate(\(emitter.selector(aggregate)), c0), \(empty)) FROM (\(translation.plans.sql(plan))))"
-        return (sql, PostgresType(oid: aggregate.resultType.oid, typmod: element.typmod))
+        return (sql, PostgresType(oid: aggregate.resultType.oid, typmod: element.typmod, enumeration: element.enumeration))
     }
 }

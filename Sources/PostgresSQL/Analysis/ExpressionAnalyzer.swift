@@ -156,8 +156,9 @@ struct ExpressionAnalyzer {
     private func cast(_ node: ParseNode) throws -> Term {
         let (operand, typeName) = (try node.child("arg"), try node.child("typeName"))
         if let interval = try intervalWithUnit(operand, typeName) { return interval }
-        let target = try PostgresType(typeName: typeName)
+        let target = try PostgresType(typeName: typeName, translation.context)
         let source = operand.kind == "A_ArrayExpr" && target.isArray ? try array(operand, as: target.base) : try term(operand)
+        if operand.kind == "A_ArrayExpr", let vector = FunctionLibrary.vectorConstructor(target) { return Term(calling: vector, [source]) }
         return try explicitCast(source, to: target, at: node.position ?? typeName.position)
     }
 

@@ -43,7 +43,7 @@ struct StoredExpressionEmitter {
         case (.float, .real(let number)) where number.isFinite: return "(\(number))"
         case (.text, .text(let bytes)) where type.oid == PostgresType.bpchar.oid:
             stored = .text(Array(bytes.reversed().drop { $0 == UInt8(ascii: " ") }.reversed()))
-        case (.bool, _), (.integer, _), (.oid, _), (.text, _), (.bytea, _), (.uuid, _): break
+        case (.bool, _), (.integer, _), (.oid, _), (.text, _), (.bytea, _), (.uuid, _), (.enumeration, _): break
         case (.numeric, _), (.float, _): throw refusal("a constant that is not a finite number")
         default: stored = try StoredType(declared: StoredType.declaration(of: type), annotated: type).store(value)
         }

@@ -34,6 +34,18 @@ package struct Relation: Sendable {
         }
     }
 
+    /// A unique index with a predicate or an expression, in SQLite's dialect.
+    package struct InferredIndex: Sendable {
+        package var terms: [String]
+        package var predicate: String?
+        /// The columns that the terms and the predicate use.
+        package var columns: [String]
+
+        package init(terms: [String], predicate: String?, columns: [String]) {
+            (self.terms, self.predicate, self.columns) = (terms, predicate, columns)
+        }
+    }
+
     package var oid: UInt32
     package var schema: String
     package var name: String
@@ -41,8 +53,10 @@ package struct Relation: Sendable {
     package var columns: [RelationColumn]
     /// A table without a physical primary key is keyed by its rowid.
     package var keys: [Key] = []
-    /// Whether the table has a unique index with a predicate or an expression, which `keys` cannot describe.
-    package var hasOtherUniqueIndexes = false
+    /// Finds the unique indexes with a predicate or an expression that an `InferClause` selects. Nil if the table has none at all.
+    package var inferIndexes: (@Sendable (ParseNode, FunctionContext) throws -> [InferredIndex])?
+    /// Makes the error for the stored values of a primary key that exists already. Nil if SQLite is to handle that conflict.
+    package var duplicateKeyError: (@Sendable ([Value], FunctionContext) -> PostgresError)?
     /// The tables with a foreign key to this one. TRUNCATE needs them.
     package var referencingTables: [String] = []
 

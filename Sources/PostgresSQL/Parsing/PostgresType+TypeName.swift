@@ -2,10 +2,16 @@ import PatinaPostgresTypes
 
 extension PostgresType {
     /// The type that a `TypeName` node names, with its modifier.
-    package init(typeName node: ParseNode) throws {
+    package init(typeName node: ParseNode, _ context: FunctionContext) throws {
         try node.allow("names", "typmods", "typemod", "arrayBounds")
         let names = node.strings("names")
-        guard names.count == 1 || names.dropLast() == ["pg_catalog"], let named = names.last.flatMap(PostgresType.init(name:)) else {
+        let (schema, name) = (Array(names.dropLast()), names.last ?? "")
+        if schema == ["information_schema"] { throw node.unsupported("a type of information_schema") }
+        var found = schema.isEmpty || schema == ["pg_catalog"] ? PostgresType(name: name) : nil
+        if found == nil, schema.isEmpty || schema == ["public"] {
+            found = try positioned(at: node.position) { try context.objectNames?.userType(named: name) }
+        }
+        guard let named = found else {
             throw failure("42704", "type \"\(names.joined(separator: "."))\" does not exist", at: node.position)
         }
         let modifiers = try node.nodes("typmods").map { modifier in

@@ -124,6 +124,9 @@ final class Term {
     var isUntyped: Bool { type.oid == PostgresType.unknown.oid }
     var unchecked: Term { Term(.unchecked, [self], type: type) }
 
+    /// A value of an enumeration as text; any other term as it is. Equality needs only the labels, and can then use an index.
+    var asLabel: Term { type.kind == .enumeration ? with(type: .text) : self }
+
     /// Whether the term is a constant or a parameter.
     var isFixed: Bool {
         switch kind {

@@ -3,10 +3,13 @@ import PatinaPostgresTypes
 
 /// Translates ON CONFLICT. The store applies the clause to the keys that each node enforces locally, as SQLite does to its own.
 struct ConflictAnalyzer {
+    private static let noMatchingKey = failure("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+
     private let target: WriteTarget
     private let node: ParseNode
-    /// The columns of the key, unless the clause names none or names a partial or an expression index.
+    /// The columns that the key or the index uses, if the clause selects one.
     private var keyColumns: [String] = []
+    private var index: Relation.InferredIndex?
     /// The conflict target in SQLite's dialect.
     private var conflictTarget = ""
 
@@ -25,15 +28,25 @@ struct ConflictAnalyzer {
         if let key = try key(inference) {
             keyColumns = key.columns
             conflictTarget = "(\(key.columns.map { quoted($0) }.joined(separator: ", "))) "
-        } else if target.relation.hasOtherUniqueIndexes {
-            if isUpdate { throw inference.unsupported("ON CONFLICT DO UPDATE on a partial or an expression index") }
+        } else if let indexes = try target.relation.inferIndexes?(inference, target.translation.context) {
+            if let found = indexes.first, indexes.count == 1 {
+                (index, keyColumns) = (found, found.columns)
+                conflictTarget = "(\(found.terms.joined(separator: ", "))) \(found.predicate.map { "WHERE \($0) " } ?? "")"
+                return
+            }
+            guard !isUpdate else {
+                if indexes.isEmpty, !inference.has("whereClause") { throw Self.noMatchingKey }
+                throw PostgresError.unsupported(
+                    "ON CONFLICT DO UPDATE that does not repeat the terms and the condition of exactly one unique index",
+                    position: inference.position)
+            }
             let terms = try inference.nodes("indexElems").map { element in
                 try element.string("name").map { quoted($0) } ?? indexExpression(element.child("expr"))
             }
             let predicate = try inference.node("whereClause").map { "WHERE \(try indexExpression($0)) " }
             conflictTarget = "(\(terms.joined(separator: ", "))) \(predicate ?? "")"
         } else {
-            throw failure("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+            throw Self.noMatchingKey
         }
     }
 
@@ -94,9 +107,12 @@ struct ConflictAnalyzer {
         guard key.count == keyColumns.count else { throw node.unsupported("ON CONFLICT DO UPDATE of several rows on a generated column") }
         let source = target.translation.plans.newAlias()
         commonTables.append("\(source)(\(rows.columns.indices.map { "c\($0)" }.joined(separator: ", "))) AS MATERIALIZED (\(rows.sql))")
+        let named = (["0"] + zip(key, keyColumns).map { "\($0) AS \(quoted($1))" }).joined(separator: ", ")
+        let terms = index?.terms ?? keyColumns.map { quoted($0) }
+        let conditions = terms.map { "(\($0)) IS NOT NULL" } + ["(\(index?.predicate ?? "1"))"]
         let repeated =
-            "SELECT 1 FROM \(source) WHERE \(key.map { $0 + " IS NOT NULL" }.joined(separator: " AND ")) "
-            + "GROUP BY \(key.joined(separator: ", ")) HAVING count(*) > 1"
+            "SELECT 1 FROM (SELECT \(named) FROM \(source)) WHERE \(conditions.joined(separator: " AND ")) "
+            + "GROUP BY \(terms.joined(separator: ", ")) HAVING count(*) > 1"
         let error = failure(
             "21000", "ON CONFLICT DO UPDATE command cannot affect row a second time",
             hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")

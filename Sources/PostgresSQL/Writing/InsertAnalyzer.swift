@@ -12,6 +12,9 @@ struct ProposedRows {
 
 /// Analyses an INSERT, and fills in the defaults that SQLite does not know.
 struct InsertAnalyzer {
+    /// PostgreSQL's limit on the columns of a key, which is below SQLite's on the arguments of a call.
+    private static let describedKeyColumns = 32
+
     let target: WriteTarget
     let node: ParseNode
 
@@ -23,7 +26,7 @@ struct InsertAnalyzer {
         let conflict = try node.node("onConflictClause").map { try ConflictAnalyzer(target: target, node: $0) }
         var rows = try proposedRows(requiring: conflict?.requiredColumns ?? [])
         var commonTables = target.commonTables
-        let upsert = try conflict?.clause(checking: &rows, commonTables: &commonTables) ?? ""
+        let upsert = try conflict?.clause(checking: &rows, commonTables: &commonTables) ?? duplicateKeyClause()
         target.level.entries = [target.entry]
         let returning = try target.returning(node)
 
@@ -32,6 +35,21 @@ struct InsertAnalyzer {
         let columns = rows.columns.map { quoted($0) }.joined(separator: ", ")
         let body = "INSERT INTO \(target.name) (\(columns)) \(source)\(upsert)\(returning.sql)"
         return StatementParts(command: .insert, commonTables: commonTables, body: body, outputs: returning.outputs)
+    }
+
+    /// SQLite's error for a duplicate primary key lacks the values. This clause raises the error instead, and runs only for such a row.
+    private func duplicateKeyClause() -> String {
+        let relation = target.relation
+        let writable = relation.columns.filter { !$0.isGenerated && $0.number > 0 }
+        // An assignment to a column without an index is the cheapest to compile.
+        guard let error = relation.duplicateKeyError, relation.name.lowercased() != "excluded",
+            target.physicalKey.count <= Self.describedKeyColumns,
+            let column = writable.first(where: { !$0.isIndexed }) ?? writable.first
+        else { return "" }
+        let key = target.physicalKey.map { quoted($0) }
+        let raise = BoundFunction("duplicate key", [], .bool, isStrict: false) { throw error($0.values, $0.context) }
+        let arguments = ([target.emitter.selector(raise)] + key.map { "excluded." + $0 }).joined(separator: ", ")
+        return " ON CONFLICT (\(key.joined(separator: ", "))) DO UPDATE SET \(quoted(column.name)) = patina_call(\(arguments))"
     }
 
     /// - Parameter required: Columns that need a value even if SQLite could supply it.

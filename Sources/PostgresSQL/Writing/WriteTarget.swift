@@ -30,7 +30,9 @@ struct WriteTarget {
 
     static func table(_ node: ParseNode, _ translation: Translation) throws -> Relation {
         let relation = try translation.relation(node)
-        guard case .table = relation.source else { throw node.unsupported("changing the view or system relation \"\(relation.name)\"") }
+        guard case .table = relation.source, relation.schema != "pg_catalog" else {
+            throw node.unsupported("changing the view or system relation \"\(relation.name)\"")
+        }
         guard !relation.name.hasPrefix(" ") else { throw node.unsupported("changing a table whose name starts with a space") }
         return relation
     }

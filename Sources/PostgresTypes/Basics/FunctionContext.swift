@@ -5,6 +5,12 @@ package protocol ObjectNames: AnyObject {
     /// Returns nil for an unknown oid, which is then printed as a number.
     func name(of oid: UInt32, as type: PostgresType) -> String?
     func oid(named name: String, as type: PostgresType) throws -> UInt32
+    /// A type of the schema `public`. Throws 0A000 for one whose values are not supported.
+    func userType(named name: String) throws -> PostgresType?
+    /// An enumeration or its array type, with the labels that it has now.
+    func userType(oid: UInt32) -> PostgresType?
+    /// The name of an object of the schema `public` as SQL text, with the schema if the search path would not find it.
+    func publicName(_ name: String) -> String
 }
 
 /// What codecs and functions know about the session and the statement. One thread uses it at a time.

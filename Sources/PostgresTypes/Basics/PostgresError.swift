@@ -29,6 +29,14 @@ package struct PostgresError: Error, Hashable, Sendable, CustomStringConvertible
         PostgresError("0A000", "\(what) is not supported", hint: hint, position: position)
     }
 
+    /// - Parameter key: such as `Key (id)=(1)`.
+    package static func duplicateKey(_ key: String?, table: String, constraint: String) -> PostgresError {
+        var error = PostgresError(
+            "23505", "duplicate key value violates unique constraint \"\(constraint)\"", detail: key.map { $0 + " already exists." })
+        (error.schema, error.table, error.constraint) = ("public", table, constraint)
+        return error
+    }
+
     /// The same error with a position, unless it already has one.
     package func at(_ position: Int?) -> PostgresError {
         var error = self

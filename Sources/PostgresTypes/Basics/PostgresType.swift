@@ -18,6 +18,7 @@
 /// | json | text as written | none |
 /// | jsonb, inet, cidr | text as PostgreSQL prints it | key |
 /// | arrays, int2vector, oidvector | blob (`PostgresArray`) | key |
+/// | enumerations | text: the label | key |
 /// | record | blob (`PostgresRecord`) | key |
 /// | void | empty text | none |
 /// | any other (aclitem, pg_node_tree ...) | text, which only the catalogue produces | native |
@@ -25,11 +26,18 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
     package var oid: UInt32
     /// The type modifier as `pg_attribute.atttypmod` has it, or -1.
     package var typmod: Int32
+    /// Set for an enumeration and for its array type.
+    package let enumeration: PostgresEnumeration?
 
-    package init(oid: UInt32, typmod: Int32 = -1) {
+    package init(oid: UInt32, typmod: Int32 = -1, enumeration: PostgresEnumeration? = nil) {
         self.oid = oid
         self.typmod = typmod
+        self.enumeration = enumeration
     }
+
+    /// An enumeration remains the same type when it gains a label.
+    package static func == (left: Self, right: Self) -> Bool { left.oid == right.oid && left.typmod == right.typmod }
+    package func hash(into hasher: inout Hasher) { hasher.combine(oid) }
 
     /// Looks up a name of `pg_type` (`int4`, `_text`), which is what the parser produces.
     package init?(name: String) {
@@ -100,6 +108,7 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
     package static let anyelement = PostgresType(oid: 2283)
     package static let anynonarray = PostgresType(oid: 2776)
     package static let uuid = PostgresType(oid: 2950)
+    package static let anyenum = PostgresType(oid: 3500)
     package static let jsonb = PostgresType(oid: 3802)
     package static let regnamespace = PostgresType(oid: 4089)
     package static let regrole = PostgresType(oid: 4096)
@@ -114,7 +123,7 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
     /// The families of types that share their code.
     package enum Kind: Sendable {
         case bool, integer, oid, objectName, float, numeric, text, bytea, uuid, date, time, timestamp, timestamptz, interval
-        case json, jsonb, inet, array, record, void
+        case json, jsonb, inet, array, record, void, enumeration
         /// A type that the catalogue lists, but whose values a client cannot create.
         case opaque
     }
@@ -140,7 +149,7 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
         case 650, 869: .inet
         case 2249: .record
         case 2278: .void
-        default: element == nil ? .opaque : .array
+        default: element != nil ? .array : enumeration == nil ? .opaque : .enumeration
         }
     }
 
@@ -158,14 +167,16 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
         switch kind {
         case .numeric: .collation("patina_decimal")
         case .text: oid == 1042 ? .collation("RTRIM") : .native
-        case .interval, .jsonb, .inet, .array, .record: .key
+        case .interval, .jsonb, .inet, .array, .record, .enumeration: .key
         case .json, .void: .none
         default: .native
         }
     }
 
-    /// The row of `pg_type`, or nil if the oid is not that of a built-in type.
-    package var facts: PostgresTypeFacts? { PostgresTypeFacts.byOID[oid] }
+    /// The row of `pg_type`, or nil if the oid is not that of a built-in type or an enumeration.
+    package var facts: PostgresTypeFacts? {
+        enumeration.map { $0.facts.oid == oid ? $0.facts : $0.arrayFacts } ?? PostgresTypeFacts.byOID[oid]
+    }
     /// The name in `pg_type`.
     package var name: String { facts?.name ?? "???" }
     /// `pg_type.typlen`, which RowDescription reports.
@@ -173,11 +184,15 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
     package var category: Character { facts?.category ?? "U" }
     package var isPreferred: Bool { facts?.isPreferred ?? false }
     /// The type without its modifier.
-    package var base: PostgresType { PostgresType(oid: oid) }
+    package var base: PostgresType { PostgresType(oid: oid, enumeration: enumeration) }
     package var isArray: Bool { element != nil }
     /// The element type of an array, an int2vector or an oidvector. It has the array's modifier.
-    package var element: PostgresType? { facts.flatMap { $0.elementOID == 0 ? nil : PostgresType(oid: $0.elementOID, typmod: typmod) } }
-    package var array: PostgresType? { facts.flatMap { $0.arrayOID == 0 ? nil : PostgresType(oid: $0.arrayOID, typmod: typmod) } }
+    package var element: PostgresType? {
+        facts.flatMap { $0.elementOID == 0 ? nil : PostgresType(oid: $0.elementOID, typmod: typmod, enumeration: enumeration) }
+    }
+    package var array: PostgresType? {
+        facts.flatMap { $0.arrayOID == 0 ? nil : PostgresType(oid: $0.arrayOID, typmod: typmod, enumeration: enumeration) }
+    }
     var isVector: Bool { oid == 22 || oid == 30 }
 
     /// The name in messages, without the modifier.
@@ -226,6 +241,7 @@ package struct PostgresType: Hashable, Sendable, CustomStringConvertible {
             guard first == 0x7FFF || modifiers.count == 1 && first == 0 else { throw PostgresError.unsupported("an interval with fields") }
             guard modifiers.count == 2 else { return self }
             return PostgresType(oid: oid, typmod: 0x7FFF_0000 | Int32(max(0, min(modifiers[1], 6))))
+        case .opaque: throw PostgresError.unsupported("the type \(self)")
         default: throw PostgresError("42601", "type modifier is not allowed for type \"\(name)\"")
         }
     }

@@ -37,12 +37,14 @@ package struct PostgresTypeFacts: Sendable {
             category: flags[1], isPreferred: flags[2] == "t", alignment: flags[3], storage: flags[4],
             collationOID: oid == 19 ? 950 : [25, 194, 1042, 1043].contains(oid) ? 100 : 0, arrayOID: array,
             elementOID: oid == 22 ? 21 : oid == 30 ? 26 : 0, functionPrefix: fields[5])
-        guard array != 0 else { return [type] }
-        let arrayType = PostgresTypeFacts(
-            oid: array, name: "_" + type.name, sqlName: type.sqlName + "[]", length: -1, typeClass: oid == 2249 ? "p" : "b",
-            category: oid == 2249 ? "P" : "A", isPreferred: false, alignment: type.alignment == "d" ? "d" : "i", storage: "x",
-            collationOID: type.collationOID, arrayOID: 0, elementOID: oid, functionPrefix: "array_")
-        return [type, arrayType]
+        return array == 0 ? [type] : [type, type.arrayType]
+    }
+
+    var arrayType: PostgresTypeFacts {
+        PostgresTypeFacts(
+            oid: arrayOID, name: "_" + name, sqlName: sqlName + "[]", length: -1, typeClass: oid == 2249 ? "p" : "b",
+            category: oid == 2249 ? "P" : "A", isPreferred: false, alignment: alignment == "d" ? "d" : "i", storage: "x",
+            collationOID: collationOID, arrayOID: 0, elementOID: oid, functionPrefix: "array_")
     }
 
     /// oid, name, array oid, length, flags (class, category, preferred, alignment, storage), function prefix, and any other SQL name.

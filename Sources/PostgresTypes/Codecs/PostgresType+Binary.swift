@@ -44,7 +44,7 @@ extension PostgresType {
             let address = PostgresInet(address: try cursor.take(Int(header[3])), prefixLength: Int(header[1]))
             return try parse(text: address.value(as: self).asBytes(), context)
         case .array: return try readArray(&cursor, context)
-        case .text, .json, .jsonb, .void, .record, .opaque:
+        case .text, .json, .jsonb, .void, .record, .enumeration, .opaque:
             if kind == .jsonb, try cursor.take(1) != [1] { throw Self.badBinary }
             let text = try cursor.take(cursor.bytes.count - cursor.offset)
             return try parse(text: oid == Self.char.oid && text == [0] ? [] : text, context)
@@ -125,7 +125,7 @@ extension PostgresType {
         case .void: return []
         case .text where oid == Self.char.oid: return [try value.asBytes().first ?? 0]
         case .opaque where oid != Self.nodeTree.oid: throw PostgresError("42883", "no binary output function available for type \(self)")
-        case .text, .bytea, .interval, .json, .opaque: return try value.asBytes()
+        case .text, .bytea, .interval, .json, .enumeration, .opaque: return try value.asBytes()
         }
     }
 

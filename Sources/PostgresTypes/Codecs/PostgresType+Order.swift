@@ -26,6 +26,10 @@ extension PostgresType {
         case .numeric: key.append(ordered: try PostgresNumeric(value))
         case .text, .bytea, .uuid, .opaque:
             key.append(terminated: oid == Self.bpchar.oid ? try value.asBytes().withoutPadding : try value.asBytes())
+        case .enumeration:
+            let label = try value.asBytes()
+            key.append(ordered: enumeration?.rank(of: label) ?? .max)
+            key.append(terminated: label)
         case .interval: key.append(ordered: try PostgresInterval(value).span)
         case .inet:
             let address = try PostgresInet(value)

@@ -25,6 +25,12 @@ extension PostgresType {
             let words = isVector ? text.split(maxSplits: PostgresValueLimits.arrayElements, whereSeparator: \.isBlank) : []
             let array = isVector ? PostgresArray(words.map { .text(Array($0)) }, lowerBound: 0) : try ArrayText.parse(text)
             return try array.map { try elementType.parse(text: $0.asBytes(), context) }.value
+        case .enumeration:
+            // A prepared statement keeps the types of its parameters while labels are added.
+            guard enumeration?.rank(of: text) ?? context.objectNames?.userType(oid: oid)?.enumeration?.rank(of: text) != nil else {
+                throw PostgresError("22P02", "invalid input value for enum \(self): \"\(PostgresError.excerpt(text))\"")
+            }
+            return .text(text)
         case .void: return .text([])
         case .record, .opaque: throw PostgresError.unsupported("input of type \(self)")
         }
@@ -54,7 +60,7 @@ extension PostgresType {
             try PostgresValueLimits.check(bytes: fields.reduce(0) { $0 + $1.count })
             return [40] + Array(fields.joined(separator: [44])) + [41]
         case .void: return []
-        case .numeric, .text, .uuid, .json, .jsonb, .inet, .opaque:
+        case .numeric, .text, .uuid, .json, .jsonb, .inet, .enumeration, .opaque:
             if case .integer(let number) = value { return Array(String(number).utf8) }
             return try value.asBytes()
         }

@@ -49,6 +49,7 @@ package struct StoredType: Hashable, Sendable {
             guard let limit = type.characterLimit else { return "TEXT" }
             return (type.oid == PostgresType.bpchar.oid ? "CHAR" : "VARCHAR") + "(\(limit))"
         case .bytea: return "BLOB"
+        case .enumeration: return "TEXT"
         case .uuid, .date, .time, .timestamp, .timestamptz, .interval, .inet: return type.name.uppercased()
         case .json, .jsonb: return type.name.uppercased() + " TEXT"
         case .array where !type.isVector:
@@ -62,7 +63,7 @@ package struct StoredType: Hashable, Sendable {
     /// may be compared directly, so that indexes work, and `store` is not needed. `load` still has to check the values that are returned.
     package var isStoredAsIs: Bool {
         switch type.kind {
-        case .bool, .integer, .oid, .uuid, .bytea: true
+        case .bool, .integer, .oid, .uuid, .bytea, .enumeration: true
         case .float: !type.isSingle
         case .text: type.oid != PostgresType.bpchar.oid && !isUntyped
         default: false
@@ -94,6 +95,10 @@ package struct StoredType: Hashable, Sendable {
             try text.checkEncoding()
             // SQLite does not enforce a length, and a longer text is still read as it is.
             return type.oid == PostgresType.bpchar.oid ? try type.fit(stored) : stored
+        case (.enumeration, .text(let label)):
+            // A row can arrive before the schema change that adds its label.
+            try label.checkEncoding()
+            return stored
         case (.uuid, .text(let text)): return try PostgresType.parseUUID(text) == stored ? stored : nil
         case (.date, .text(let text)), (.time, .text(let text)), (.timestamp, .text(let text)), (.timestamptz, .text(let text)):
             return .integer(try DateTimeText.parse(text, as: type, nil))
@@ -135,7 +140,7 @@ package struct StoredType: Hashable, Sendable {
             if [.date, .time, .timestamp, .timestamptz].contains(element.kind) {
                 return .integer(try DateTimeText.parse(text.asBytes(), as: element, nil))
             }
-            return try element.parse(text: text.asBytes(), context)
+            return element.kind == .enumeration ? text : try element.parse(text: text.asBytes(), context)
         }
     }
 

@@ -65,11 +65,12 @@ enum AggregateFunctions {
         var count = PostgresFunction("count(any?) int8", .aggregate { Counter() })
         count.native = "count"
         library.add(count)
-        let types = "int2 int4 int8 oid float4 float8 text date time timestamp timestamptz numeric bpchar interval inet anyarray".split(
-            separator: " ")
+        let types = "int2 int4 int8 oid float4 float8 text date time timestamp timestamptz numeric bpchar interval inet anyarray anyenum"
+            .split(
+                separator: " ")
         for (name, direction) in [("min", -1), ("max", 1)] {
             for type in types {
-                let isNative = PostgresType(name: String(type))?.ordering == .native && type != "anyarray"
+                let isNative = PostgresType(name: String(type))?.ordering == .native && !type.hasPrefix("any")
                 // Of two equal values, such as 1.0 and 1.00, PostgreSQL keeps the later, except for bpchar.
                 library.reduce("\(name)(\(type)) \(type)", native: isNative ? name : nil) { best, call in
                     let order = try call.types[0].compare(call[0], best)

@@ -42,6 +42,18 @@ extension FunctionLibrary {
         }
     }
 
+    /// Turns the result of `ARRAY[...]` into an int2vector or an oidvector. Nil for any other type.
+    package static func vectorConstructor(_ type: PostgresType) -> BoundFunction? {
+        guard type.isVector else { return nil }
+        return BoundFunction("vector", [.anyarray], type) { call in
+            let array = try call.array(0)
+            guard array.dimensions.count <= 1, !array.elements.contains(.null) else {
+                throw PostgresError("42804", "array is not a valid \(type)")
+            }
+            return PostgresArray(array.elements, lowerBound: 0).value
+        }
+    }
+
     /// `a[i][j]`, whose arguments are the array and int4 subscripts. A slice has two arguments for each dimension; pass
     /// -2147483648 and 2147483647 for omitted bounds.
     package static func arraySubscript(of array: PostgresType, isSlice: Bool) -> BoundFunction {

@@ -73,8 +73,10 @@ package struct FunctionLibrary: Sendable {
 
     /// Whether PostgreSQL probably has the function, so that "does not exist" would mislead.
     private func isMissing(_ name: String, _ arguments: [PostgresType]) -> Bool {
-        if overloads[name] == nil, Self.absent.contains(name[...]) { return true }
-        return arguments.contains { $0.kind == .opaque || $0.kind == .inet } || Self.missing.contains(name[...])
+        if overloads[name] == nil, Self.absent.contains(name[...]) || Self.absentFamilies.contains(where: name.hasPrefix) { return true }
+        if name.hasPrefix("public.") { return Self.absent.contains(name.dropFirst("public.".count)) }
+        if arguments.first == .bytea, ["length", "like_escape", "ltrim", "rtrim"].contains(name) { return true }
+        return arguments.contains { $0.kind == .opaque || $0.kind == .inet || $0.name == "cid" } || Self.missing.contains(name[...])
             || ["pg_", "jsonb_path_", "ts_", "regr_", "txid_", "lo_"].contains(where: name.hasPrefix)
     }
 
@@ -85,16 +87,17 @@ package struct FunctionLibrary: Sendable {
         json_to_recordset jsonb_to_record jsonb_to_recordset json_object jsonb_object jsonb_set_lax mode percentile_cont percentile_disc \
         normalize is_normalized phraseto_tsquery plainto_tsquery to_tsquery to_tsvector websearch_to_tsquery setweight setseed sha224 \
         sha256 sha384 sha512 timeofday to_ascii to_number unistr width_bucket convert get_bit set_bit set_byte bit_count factorial sind \
-        cosd tand cotd asind acosd atand atan2d point box circle polygon xmlagg xpath enum_range range_agg timezone to_char extract \
-        overlaps gcd lcm btrim
+        cosd tand cotd asind acosd atand atan2d point box circle polygon xmlagg xpath range_agg timezone to_char extract \
+        overlaps gcd lcm btrim regexp_replace row_security_active
         """.split(separator: " "))
 
-    /// Other functions of PostgreSQL. Unlike for those in `missing`, a library that adds one is taken to have all its signatures.
+    /// Other functions of PostgreSQL and pgcrypto. Unlike for those in `missing`, a library that adds one is taken
+    /// to have all its signatures.
     private static let absent: Set<Substring> = Set(
         """
         abbrev area array_to_tsvector bit bound_box brin_desummarize_range brin_summarize_new_values brin_summarize_range broadcast \
         cash_words center current_query cursor_to_xml cursor_to_xmlschema database_to_xml database_to_xml_and_xmlschema \
-        database_to_xmlschema datemultirange diagonal diameter enum_first enum_last get_current_ts_config gin_clean_pending_list \
+        database_to_xmlschema datemultirange diagonal diameter get_current_ts_config gin_clean_pending_list \
         has_parameter_privilege height hostmask inet_client_addr inet_client_port inet_merge inet_same_family inet_server_addr \
         inet_server_port int4multirange int8multirange isclosed isempty ishorizontal isopen isparallel isperp isvertical \
         json_to_tsvector jsonb_to_tsvector like line loread lower_inc lower_inf lowrite lseg macaddr macaddr8 macaddr8_set7bit \
@@ -103,6 +106,16 @@ package struct FunctionLibrary: Sendable {
         regexp_like regexp_substr schema_to_xml schema_to_xml_and_xmlschema schema_to_xmlschema set_masklen similar_escape slope \
         strip table_to_xml table_to_xml_and_xmlschema table_to_xmlschema textlen timetz to_regoper to_regoperator tsmultirange \
         tsquery_phrase tstzmultirange tsvector_to_array upper_inc upper_inf varbit width xml xml_is_well_formed \
-        xml_is_well_formed_content xml_is_well_formed_document xmlcomment xmlexists xmlvalidate xpath_exists
+        xml_is_well_formed_content xml_is_well_formed_document xmlcomment xmlexists xmlvalidate xpath_exists \
+        amvalidate dcbrt dexp dlog1 dlog10 dpow dround dsqrt dtrunc in_range mul_d_interval plpgsql_validator postgresql_fdw_validator \
+        anytextcat satisfies_hash_partition armor crypt dearmor decrypt decrypt_iv digest encrypt encrypt_iv gen_random_bytes gen_salt \
+        hmac
         """.split(separator: " "))
+
+    /// The prefixes of the many functions that implement PostgreSQL's types, operators and indexes.
+    private static let absentFamilies: [String] =
+        """
+        array binary_upgrade_ bit bool bpchar bt bytea char cid date enum_ float fmgr_ gin_ hash int json name numeric numrange_ oid \
+        pgp_ record_ reg text time tsrange_ tstzrange_ uuid_ varbit varchar xid
+        """.split(separator: " ").map(String.init)
 }

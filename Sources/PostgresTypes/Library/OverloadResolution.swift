@@ -14,6 +14,7 @@ struct OverloadResolution {
                 guard let type = wantsArray ? argument.element : argument, parameter != .anynonarray || !type.isArray else { return nil }
                 found.append(type)
             }
+            if parameters.contains(.anyenum), found.first?.kind != .enumeration { return nil }
             guard parameters.contains(.anycompatible) || parameters.contains(.anycompatiblearray) else {
                 return found.allSatisfy { $0 == found[0] } ? found.first ?? .unknown : nil
             }
@@ -99,5 +100,5 @@ struct OverloadResolution {
 }
 
 extension PostgresType {
-    fileprivate var isPolymorphic: Bool { [2277, 2283, 2776, 5077, 5078].contains(oid) }
+    fileprivate var isPolymorphic: Bool { [2277, 2283, 2776, 3500, 5077, 5078].contains(oid) }
 }

@@ -20,9 +20,17 @@ extension FunctionLibrary {
             let value = keepsForm ? call[0] : try source.convert(call[0], to: target, call.context)
             return try target.fit(value, isExplicit: context == .explicit)
         }
-        let settled: [PostgresType.Kind] = [.bool, .integer, .oid, .numeric, .text, .uuid, .json, .jsonb]
+        let settled: [PostgresType.Kind] = [.bool, .integer, .oid, .numeric, .text, .uuid, .json, .jsonb, .enumeration]
         if ![source, target].allSatisfy({ settled.contains(($0.element ?? $0).kind) }) { function.function.volatility = .stable }
         return .call(function)
+    }
+
+    /// The context in which `pg_cast` lists the cast. It lists neither casts of arrays nor those that go through the text format.
+    package static func listedCast(from source: PostgresType, to target: PostgresType) -> PostgresCast.Context? {
+        guard source != target, [source, target].allSatisfy({ !"APX".contains($0.category) }), let context = source.castContext(to: target)
+        else { return nil }
+        if context == .implicit || source.kind == target.kind || source.category != "S" && target.category != "S" { return context }
+        return [.bool, .inet].contains(source.kind) && target != .name ? context : nil
     }
 
     /// The result type of UNION, CASE, COALESCE, VALUES, GREATEST, IN or ARRAY, whose name `construct` is. Throws 42804.
@@ -87,7 +95,7 @@ extension PostgresType {
         case (.oid, .objectName), (.objectName, .oid), (.objectName, .objectName), (.bool, .integer), (.jsonb, .json): return true
         case (.oid, .integer), (.objectName, .integer): return target == .int8
         // A uuid is missing on purpose: its column has numeric affinity, so SQLite would compare a text such as '5' as a number.
-        case (.text, .text), (.json, .text), (.jsonb, .text), (.opaque, .text):
+        case (.text, .text), (.json, .text), (.jsonb, .text), (.enumeration, .text), (.opaque, .text):
             return oid != Self.bpchar.oid && target != .name && target != .char
         case (.array, .array): return elementType.keepsForm(as: target.elementType)
         default: return false

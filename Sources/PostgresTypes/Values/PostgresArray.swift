@@ -124,7 +124,7 @@ package struct PostgresRecord: Sendable {
         _ = try cursor.take(1)
         fields = []
         while !cursor.isAtEnd {
-            let type = PostgresType(oid: try cursor.bigEndian(UInt32.self))
+            let type = try PostgresType(oid: cursor.bigEndian(UInt32.self), enumeration: .unpacked(cursor.packedValue()))
             fields.append((try cursor.packedValue().asBytes().string, type, try cursor.packedValue()))
         }
     }
@@ -140,6 +140,7 @@ package struct PostgresRecord: Sendable {
                     }
                 }
                 bytes.append(bigEndian: type.oid)
+                bytes.append(packed: type.enumeration?.packed ?? .null)
                 bytes.append(packed: .text(name))
                 bytes.append(packed: value)
                 try PostgresValueLimits.check(bytes: bytes.count)
@@ -147,6 +148,23 @@ package struct PostgresRecord: Sendable {
             try PostgresValueLimits.check(depth: Int(bytes[0]))
             return .blob(bytes)
         }
+    }
+}
+
+/// A record is printed and compared without the catalogue, so it contains the enumerations of its fields.
+extension PostgresEnumeration {
+    fileprivate var packed: Value {
+        let header: [Value] = [.text(facts.name), .integer(Int64(facts.oid)), .integer(Int64(facts.arrayOID))]
+        return PostgresArray(header + labels.map { .text($0) }).value
+    }
+
+    fileprivate static func unpacked(_ value: Value) throws -> PostgresEnumeration? {
+        if value.isSQLNull { return nil }
+        let items = try PostgresArray(decoding: value).elements
+        guard items.count >= 3 else { throw value.misfit("an enumeration") }
+        return try PostgresEnumeration(
+            name: items[0].asBytes().string, oid: UInt32(truncatingIfNeeded: items[1].asInteger()),
+            arrayOID: UInt32(truncatingIfNeeded: items[2].asInteger()), labels: items[3...].map { try $0.asBytes() })
     }
 }
 

@@ -33,7 +33,7 @@ struct ConflictPlan {
         let hasAlgorithm = replaces || text.algorithm == "IGNORE"
         let key = Set(table.keyColumns.map { Bytewise([folded($0.name)]) })
         let targeted = text.upserts.map { upsert in
-            upsert.target.isEmpty ? numbers : upsert.distinctTerms == key ? [] : numbers.filter { upsert.names(rules.uniques[$0].rule) }
+            upsert.target.isEmpty ? numbers : upsert.distinctTerms == key ? [] : upsert.arbiters(among: numbers, rules)
         }
         guard hasAlgorithm || targeted.contains(where: { !$0.isEmpty }) else { return nil }
         let rule = rules.uniques[targeted.joined().first ?? first].rule
@@ -70,10 +70,7 @@ struct ConflictPlan {
 
     private static func trigger(_ place: Int, _ unique: ConstraintRules.Unique, replaces: Bool) -> Trigger {
         let (rule, table, number) = (unique.rule, quoted(unique.table.name), Int64(2 * place + (replaces ? 1 : 0)))
-        let used = rule.table.columns.filter { rule.index.columns.containsBytewise($0.id) }
-        let row = (["0"] + used.map { "NEW.\(quoted($0.name))\(UniqueRule.collating($0.collation)) AS \(quoted($0.name))" }).joined(
-            separator: ", ")
-        let condition = rule.matches(rule.terms.map { "(SELECT \($0) FROM (SELECT \(row)) WHERE \(rule.predicate))" })
+        let condition = rule.matches(rule.terms { "NEW.\(quoted($0.name))" })
         let action =
             replaces ? "DELETE FROM \(table) WHERE \(condition)" : "SELECT RAISE(IGNORE) FROM \(table) WHERE \(condition) LIMIT 1"
         return Trigger(
@@ -90,20 +87,29 @@ struct ConflictPlan {
         let declaration = rule.table
         let keys = table.keyColumns.map(\.name)
         let target = rule.index.terms.compactMap { $0.column.flatMap(declaration.column(id:)) }
-        guard let insert = InsertText(sql), let source = insert.sourceRange, source.upperBound <= upsert.range.lowerBound,
-            target.count == rule.index.terms.count, rule.index.predicate == nil
-        else { return refuse("DO UPDATE on a partial index, on an expression or with DEFAULT VALUES", rule, fix: fix) }
+        guard let insert = InsertText(sql), let source = insert.sourceRange, source.upperBound <= upsert.range.lowerBound
+        else { return refuse("DO UPDATE with DEFAULT VALUES", rule, fix: fix) }
+        guard rule.index.predicate == nil || upsert.repeatsPredicate(of: rule) else {
+            return refuse("DO UPDATE with another condition than that of the index", rule, fix: "repeat the index's WHERE clause")
+        }
         let listed = insert.columns ?? declaration.columns.filter { $0.generated == nil }.map { folded($0.name) }
         let places = target.compactMap { listed.bytewiseIndex(of: folded($0.name)) }
-        guard places.count == target.count else {
+        guard places.count == target.count, rule.usedColumns.allSatisfy({ $0.generated == nil }) else {
             return refuse("DO UPDATE without values for its target", rule, fix: "list those columns")
         }
         let replaced = keys.map(folded).filter { key in !target.contains { folded($0.name) === key } }
-        guard upsert.excludedColumns.isDisjoint(with: replaced) else {
+        guard upsert.excludedColumns.isDisjoint(with: replaced),
+            !rule.usedColumns.contains(where: { replaced.containsBytewise(folded($0.name)) })
+        else {
             return refuse("DO UPDATE that reads the excluded key", rule, fix: fix)
         }
         var values = listed.indices.map { "__patina_new.c\($0)" }
-        let existing = "FROM \(quoted(table.name)) WHERE \(rule.matches(places.map { "+" + values[$0] }))"
+        let isPlain = target.count == rule.index.terms.count && rule.index.predicate == nil
+        func proposed(_ column: DeclaredColumn) -> String {
+            listed.bytewiseIndex(of: folded(column.name)).map { "+__patina_new.c\($0)" } ?? "(\(column.defaultSQL ?? "NULL"))"
+        }
+        func excluded(_ column: DeclaredColumn) -> String { "excluded.\(quoted(column.name))" }
+        let existing = "FROM \(quoted(table.name)) WHERE \(rule.matches(isPlain ? target.map(proposed) : rule.terms(ofRow: proposed)))"
         var added: [String] = []
         for key in keys {
             let place = listed.bytewiseIndex(of: folded(key))
@@ -126,7 +132,7 @@ struct ConflictPlan {
         let keyTarget = "(\(keys.map(quoted).joined(separator: ", "))) "
         edited.replace(upsert.targetRange, by: keyTarget)
         // A row that conflicts only on its own key is an error.
-        let isTargeted = zip(rule.terms, target).map { "\($0) = excluded.\(quoted($1.name))" }.joined(separator: " AND ")
+        let isTargeted = rule.matches(isPlain ? target.map(excluded) : rule.terms(ofRow: excluded))
         let otherwise = " ELSE \(CaptureContext.conflictFunction)(\(Self.keyConflict)) END"
         if let condition = upsert.condition {
             edited.insert(" CASE WHEN \(isTargeted) THEN (", at: condition)
@@ -151,9 +157,22 @@ extension ConflictText {
 extension ConflictText.Upsert {
     fileprivate var distinctTerms: Set<Bytewise<[String]>> { Set(target.map { Bytewise($0) }) }
 
+    /// The numbers of the rules that the target selects, those without a predicate first. Partial indexes may share their terms, so
+    /// the condition chooses among them if it can.
+    fileprivate func arbiters(among numbers: [Int], _ rules: ConstraintRules) -> [Int] {
+        let named = numbers.filter { names(rules.uniques[$0].rule) }
+        let partial = named.filter { rules.uniques[$0].rule.index.predicate != nil }
+        let repeated = partial.filter { repeatsPredicate(of: rules.uniques[$0].rule) }
+        return named.filter { !partial.contains($0) } + (repeated.isEmpty ? partial : repeated)
+    }
+
+    fileprivate func repeatsPredicate(of rule: UniqueRule) -> Bool {
+        rule.index.predicate.map { ConflictText.words(of: rule.table.sql(of: $0)) === targetCondition ?? [] } ?? false
+    }
+
     /// Whether the target names the terms of the rule, in any order.
-    fileprivate func names(_ rule: UniqueRule) -> Bool {
+    private func names(_ rule: UniqueRule) -> Bool {
         let terms = rule.index.terms.map { ConflictText.words(of: rule.table.sql(of: $0.expression)) }
-        return distinctTerms == Set(terms.map { Bytewise($0) }) && (rule.index.predicate == nil || hasTargetCondition)
+        return distinctTerms == Set(terms.map { Bytewise($0) }) && (rule.index.predicate == nil || targetCondition != nil)
     }
 }

@@ -10,7 +10,8 @@ struct ConflictText {
         var targetRange: Range<Int>
         /// The words of each item of the target, as `ConflictText.words` gives them.
         var target: [[String]] = []
-        var hasTargetCondition = false
+        /// The words after the WHERE of the target.
+        var targetCondition: [String]?
         var updates: Bool
         /// The offset behind the WHERE of DO UPDATE.
         var condition: Int?
@@ -87,7 +88,7 @@ struct ConflictText {
                 targetRange: tokens[start + 2].range.lowerBound..<tokens[action].range.lowerBound, updates: word(action + 1) == "UPDATE")
             if action > start + 2, let close = own.first(where: { isSymbol($0, ")") }), close < action {
                 upsert.target = items(in: (start + 3)..<close)
-                upsert.hasTargetCondition = close + 1 < action
+                if close + 1 < action { upsert.targetCondition = Self.words(Array(tokens[(close + 2)..<action]), scanner) }
             }
             upsert.condition = own.first { $0 > action && word($0) == "WHERE" }.map { tokens[$0].range.upperBound }
             for place in action..<next

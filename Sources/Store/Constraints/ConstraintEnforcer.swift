@@ -18,6 +18,7 @@ final class ConstraintEnforcer: RowWatcher {
     private struct DeferredKey {
         let table: String
         let constraint: String
+        let cause: ViolatedKey.Cause
         let values: [Value]
     }
 
@@ -96,7 +97,7 @@ final class ConstraintEnforcer: RowWatcher {
             guard let key = byID[[deferred.table, deferred.constraint]], deferred.values.count == key.rule.childColumns.count,
                 try parents(of: key, deferred.values) == 0, try hasChildren(key, deferred.values)
             else { continue }
-            throw violation(of: key.rule, "a row references a row that does not exist")
+            throw violation(of: key.rule, deferred.cause, deferred.values, "a row references a row that does not exist")
         }
     }
 
@@ -165,31 +166,32 @@ final class ConstraintEnforcer: RowWatcher {
             parentChanges = []
             removed += try runActions(for: changes, sparing: written)
         }
-        for (rule, identity) in uniqueRows where try firstRow(cachedRules.uniques[rule].query, identity) != nil {
-            throw concealing(cachedRules.uniques[rule].rule.violation(), about: [cachedRules.uniques[rule].table.name])
+        for (rule, identity) in uniqueRows {
+            guard let values = try firstRow(cachedRules.uniques[rule].query, identity) else { continue }
+            throw concealing(cachedRules.uniques[rule].rule.violation(.duplicate, values), about: [cachedRules.uniques[rule].table.name])
         }
         for (rule, identity) in childRows {
             let key = cachedRules.foreignKeys[rule]
             guard let values = try firstRow(key.orphanQuery, identity) else { continue }
-            try deferOrFail(key.rule, values, "the referenced row does not exist")
+            try deferOrFail(key.rule, .missingParent, values, "the referenced row does not exist")
         }
         for change in removed {
             let key = cachedRules.foreignKeys[change.rule]
             guard try parents(of: key, change.old) == 0, try hasChildren(key, change.old) else { continue }
-            try deferOrFail(key.rule, change.old, Self.stillReferenced)
+            try deferOrFail(key.rule, .stillReferenced, change.old, Self.stillReferenced)
         }
         (uniqueRows, childRows) = ([], [])
     }
 
     private static let stillReferenced = "the row is still referenced; delete or change the referencing rows first"
 
-    private func deferOrFail(_ rule: ForeignKeyRule, _ values: [Value], _ advice: String) throws(StoreError) {
-        guard isDeferred(rule) else { throw violation(of: rule, advice) }
-        deferredKeys.append(DeferredKey(table: rule.child.id, constraint: rule.constraint.id, values: values))
+    private func deferOrFail(_ rule: ForeignKeyRule, _ cause: ViolatedKey.Cause, _ values: [Value], _ advice: String) throws(StoreError) {
+        guard isDeferred(rule) else { throw violation(of: rule, cause, values, advice) }
+        deferredKeys.append(DeferredKey(table: rule.child.id, constraint: rule.constraint.id, cause: cause, values: values))
     }
 
-    private func violation(of rule: ForeignKeyRule, _ advice: String) -> StoreError {
-        concealing(rule.violation(advice: advice), about: [rule.child.name, rule.parent.name])
+    private func violation(of rule: ForeignKeyRule, _ cause: ViolatedKey.Cause, _ values: [Value], _ advice: String) -> StoreError {
+        concealing(rule.violation(cause, values, advice: advice), about: [rule.child.name, rule.parent.name])
     }
 
     /// Removes the names from a violation if the token may not know one of the tables.
@@ -227,7 +229,8 @@ final class ConstraintEnforcer: RowWatcher {
             }
             switch (action, change.new) {
             case (.noAction, _): unchecked.append(change)
-            case (.restrict, _): if try hasChildren(key, change.old) { throw violation(of: rule, Self.stillReferenced) }
+            case (.restrict, _):
+                if try hasChildren(key, change.old) { throw violation(of: rule, .stillReferenced, change.old, Self.stillReferenced) }
             case (.cascade, nil): for rows in selections { try act(key, "DELETE FROM \(child) WHERE \(rows.condition)", rows.values) }
             case (.cascade, let new?):
                 moves += try children(of: key, change.old, collected: moves.count).map { (key, new + $0) }

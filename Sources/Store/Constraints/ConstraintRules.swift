@@ -55,8 +55,10 @@ struct ConstraintRules {
             for rule in ForeignKeyRule.all(of: declaration, parents: { visible[$0]?.declaration }) {
                 guard let parent = visible[rule.parent.id] else { continue }
                 let parentFields = Self.fields(rule.key.parentColumns, of: parent)
-                tables[table.place].asChild.append(foreignKeys.count)
-                if parentFields.count == rule.parentColumns.count { tables[parent.place].asParent.append(foreignKeys.count) }
+                if Self.enforcesForeignKeys(rule.child) { tables[table.place].asChild.append(foreignKeys.count) }
+                if parentFields.count == rule.parentColumns.count, Self.enforcesForeignKeys(rule.parent) {
+                    tables[parent.place].asParent.append(foreignKeys.count)
+                }
                 foreignKeys.append(
                     ForeignKey(
                         rule: rule, child: table,
@@ -65,6 +67,9 @@ struct ConstraintRules {
             }
         }
     }
+
+    /// An annotation suspends the checks and actions that writes to its table would cause, for example while fixtures are loaded.
+    private static func enforcesForeignKeys(_ table: DeclaredTable) -> Bool { table.annotations[key: "pg.triggers"] != "disabled" }
 
     /// The fields of the columns with these ids, except generated ones.
     private static func fields(_ ids: [String], of table: Table) -> [Field] {

@@ -11,7 +11,7 @@ struct ConstraintValidator {
     ///
     /// - Parameter table: the table in the database, which may still lack columns of `to`.
     func validate(from: DeclaredTable?, to: DeclaredTable, table: Table) throws(StoreError) {
-        guard !to.isHidden, try exists("SELECT 1 FROM \(quoted(table.name))") else { return }
+        guard !to.isHidden, try firstRow("SELECT 1 FROM \(quoted(table.name))") != nil else { return }
         let source = Self.rows(of: table, as: to)
         func comparesAlike(_ ids: [String]) -> Bool {
             guard let from else { return false }
@@ -23,15 +23,19 @@ struct ConstraintValidator {
         let present = from.map(UniqueRule.all(of:)) ?? []
         for rule in UniqueRule.all(of: to) {
             let isKnown = present.contains { $0.index.terms == rule.index.terms && $0.index.predicate == rule.index.predicate }
-            guard !isKnown || !comparesAlike(rule.index.columns), try exists(rule.repeatedValues(in: source)) else { continue }
-            throw rule.violation(advice: ": existing rows have the same values; change or delete them first")
+            guard !isKnown || !comparesAlike(rule.index.columns), let values = try firstRow(rule.repeatedValues(in: source)) else {
+                continue
+            }
+            throw rule.violation(.existingDuplicate, values, advice: ": existing rows have the same values; change or delete them first")
         }
         let visible = catalog.visibleTablesByID
         for rule in ForeignKeyRule.all(of: to, parents: { visible[$0]?.declaration }) {
             if from?.constraints.contains(where: { $0.kind == rule.constraint.kind }) == true, comparesAlike(rule.key.columns) { continue }
             let parents = rule.parent.id === to.id ? source : quoted(rule.parent.name)
-            guard try exists("SELECT 1 FROM \(source) WHERE \(rule.isOrphan(parents: parents))") else { continue }
-            throw rule.violation(advice: "an existing row references a row that does not exist; change or delete it first")
+            let columns = rule.childColumns.map { quoted($0.name) }.joined(separator: ", ")
+            guard let values = try firstRow("SELECT \(columns) FROM \(source) WHERE \(rule.isOrphan(parents: parents))") else { continue }
+            throw rule.violation(
+                .missingParent, values, advice: "an existing row references a row that does not exist; change or delete it first")
         }
     }
 
@@ -52,5 +56,9 @@ struct ConstraintValidator {
         return generated.reduce(stored) { "(SELECT *, \($1) FROM \($0))" }
     }
 
-    private func exists(_ query: String) throws(StoreError) -> Bool { try connection.integer("SELECT EXISTS (\(query))") != 0 }
+    private func firstRow(_ query: String) throws(StoreError) -> [Value]? {
+        let statement = try connection.prepareUncached(query)
+        defer { statement.clear() }
+        return try statement.step() ? statement.values(0..<Int(statement.columnCount)) : nil
+    }
 }

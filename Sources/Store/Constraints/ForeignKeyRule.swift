@@ -66,10 +66,13 @@ struct ForeignKeyRule {
         return "FOREIGN KEY constraint failed: \(child.name) (\(own)) references \(parent.name) (\(other)) (constraint \(constraint.name))"
     }
 
-    func violation(advice: String) -> StoreError {
+    func violation(_ cause: ViolatedKey.Cause, _ values: [Value], advice: String) -> StoreError {
         let columns = childColumns.map(\.name).joined(separator: ", ")
-        return StoreError(
+        let error = StoreError(
             StoreErrorDetail(.foreignKeyViolation, table: child.name, column: columns, constraint: constraint.name), "\(message): \(advice)"
         )
+        let (table, other, own) = cause == .stillReferenced ? (parent, child, parentColumns) : (child, parent, childColumns)
+        return ViolatedKey(cause: cause, table: table.name, otherTable: other.name, columns: own.map(\.name), values: values).attached(
+            to: error)
     }
 }

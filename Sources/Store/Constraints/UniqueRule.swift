@@ -27,13 +27,23 @@ struct UniqueRule {
     /// A condition for the rows that have these values in the terms.
     func matches(_ values: [String]) -> String { (zip(terms, values).map { "\($0) = \($1)" } + [predicate]).joined(separator: " AND ") }
 
-    /// Returns a row if the row with the given identity has a duplicate.
+    /// The indexed values of a row that is not in the table. They are NULL if the row does not satisfy the predicate.
+    ///
+    /// - Parameter value: the SQL for the row's value in a column.
+    func terms(ofRow value: (DeclaredColumn) -> String) -> [String] {
+        let row = (["0"] + usedColumns.map { "\(value($0))\(Self.collating($0.collation)) AS \(quoted($0.name))" }).joined(separator: ", ")
+        return terms.map { "(SELECT \($0) FROM (SELECT \(row)) WHERE \(predicate))" }
+    }
+
+    var usedColumns: [DeclaredColumn] { table.columns.filter { index.columns.containsBytewise($0.id) } }
+
+    /// Returns the indexed values of the row with the given identity if it has a duplicate.
     func duplicateQuery(in physical: Table) -> String {
         let identity = physical.identityColumns.joined(separator: ", ")
         let parameters = physical.identityColumns.indices.map { "?\($0 + 1)" }.joined(separator: ", ")
         let own = terms.enumerated().map { "\($1) AS term\($0)" }.joined(separator: ", ")
         return """
-            SELECT 1 FROM (SELECT \(own) FROM \(quoted(physical.name)) WHERE (\(identity)) = (\(parameters)) AND \(predicate)) AS own
+            SELECT * FROM (SELECT \(own) FROM \(quoted(physical.name)) WHERE (\(identity)) = (\(parameters)) AND \(predicate)) AS own
             WHERE EXISTS (SELECT 1 FROM \(quoted(physical.name))
                 WHERE \(matches(terms.indices.map { "own.term\($0)" })) AND (\(identity)) <> (\(parameters)))
             """
@@ -55,9 +65,10 @@ struct UniqueRule {
         "UNIQUE constraint failed: \(termNames.map { "\(table.name).\($0)" }.joined(separator: ", ")) (constraint \(index.name))"
     }
 
-    func violation(advice: String = "") -> StoreError {
-        StoreError(
+    func violation(_ cause: ViolatedKey.Cause, _ values: [Value], advice: String = "") -> StoreError {
+        let error = StoreError(
             StoreErrorDetail(.uniqueViolation, table: table.name, column: termNames.joined(separator: ", "), constraint: index.name),
             message + advice)
+        return ViolatedKey(cause: cause, table: table.name, columns: termNames, values: values).attached(to: error)
     }
 }

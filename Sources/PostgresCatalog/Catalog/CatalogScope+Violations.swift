@@ -1,0 +1,31 @@
+import PatinaCore
+import PatinaPostgresTypes
+import PatinaSQLite
+
+/// The parts of constraint errors that depend on the catalogue.
+extension CatalogScope {
+    /// `Key (a, b)=(1, x)`. The values are left out if they are unknown, or if the client may not read the table.
+    package func describe(key columns: [String], _ stored: [Value], of name: String, constraint: String, _ context: FunctionContext)
+        -> String
+    {
+        let table = catalog.table(named: name)
+        var labels = columns
+        if let table, let index = table.indexes.first(where: { $0.name === constraint }) {
+            labels = index.terms.map { DefinitionText(scope: self, context: context, isPretty: true).term($0, of: table) }
+        }
+        let values = zip(columns, stored).compactMap { column, value in
+            let type = table?.column(named: column)?.stored ?? StoredType(declared: "")
+            return try? String(decoding: type.type.text(type.load(value), context), as: UTF8.self)
+        }
+        let isShown = values.count == columns.count && session.mayRead(name)
+        return "Key (\(labels.joined(separator: ", ")))" + (isShown ? "=(\(values.joined(separator: ", ")))" : "")
+    }
+
+    /// SQLite names only the failed check. If several tables have one of that name, the statement's target decides.
+    package func table(withCheck name: String, writtenBy sql: String) -> String? {
+        let tables = catalog.tables.filter { $0.constraints.contains { $0.typeCode == "c" && $0.name === name } }.map(\.name)
+        guard tables.count > 1 else { return tables.first }
+        let target = SQLToken.all(in: sql).drop { $0.kind != .word("into") && $0.kind != .word("update") }.dropFirst().first?.name
+        return tables.first { folded($0) === folded(target ?? "") }
+    }
+}

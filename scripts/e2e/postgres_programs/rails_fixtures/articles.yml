@@ -1,0 +1,3 @@
+first:
+  title: First
+  author: ann

@@ -1,0 +1,5 @@
+ann:
+  email: Ann@example.com
+  level: senior
+bob:
+  email: bob@example.com

@@ -17,7 +17,7 @@ from typing import Any
 import development
 from postgres_clients import PROGRAMS, Pair
 from postgres_ddl import VECTORS, start
-from postgres_dialogues import connect
+from postgres_dialogues import connect, converse
 from postgres_frames import Message, execute
 from postgres_random import reference_server
 from postgres_server import Server, expect, pending, session
@@ -104,7 +104,7 @@ def test_rights(workspace: Workspace) -> None:
     server.configure("api", "require_token = true")
     server.start()
     rights = ["--read", "shirts", "--write", "shirts", "--write", "secrets"]
-    token = server.cli("token", "create", "app", *rights).stdout.strip()
+    token = server.cli("token", "create", "app", "--cluster", *rights).stdout.strip()
     wait_until(lambda: server.psql("SELECT 1", password=token, expect=None) == "1", 60, "the token is accepted")
     server.psql("INSERT INTO shirts VALUES ('large'), ('small')", password=token)
     check_equal(server.psql("SELECT min(s) FROM shirts", password=token), "small", "the first label")
@@ -161,7 +161,7 @@ def test_development_cluster(workspace: Workspace) -> None:
     for number in (2, 1):
         file = workspace.directory / f"demo/node-{number}/config.toml"
         port = int(tomllib.loads(file.read_text())["api"]["pg"]["bind_addr"].split(":")[1])
-        connection, _ = session(port, database="patina")
+        connection, _ = session(port, database="patina", client_min_messages="warning")
         expect(connection, f"CREATE TABLE t{number} (id serial PRIMARY KEY, note bigint UNIQUE REFERENCES notes)", "[CREATE TABLE] Ready:I")
         run([workspace.patina, "-c", file, "service", "list"])
     psql = ["psql", "-XqAt", f"postgresql://127.0.0.1:{port}/patina", "-c"]
@@ -171,6 +171,7 @@ def test_development_cluster(workspace: Workspace) -> None:
     query += "WHERE name = 'web' AND healthy AND tags ? 'v1'"
     wait_until(lambda: run([*psql, query]).stdout == "node-1|8080|alive\n", 60, "the service is listed")
     run([*psql, "SELECT * FROM __patina_services, __patina_members"])
+    check("ERROR:0A000" in converse(connection, f"INSERT INTO t1 DEFAULT VALUES; {query}"), "services are not refused after a write")
     check_equal(development.stop(process, signal.SIGTERM), 0, "the exit code")
 
 

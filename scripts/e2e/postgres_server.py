@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import socket
 import struct
 import subprocess
@@ -36,7 +37,8 @@ class Server(Agent):
     def psql(self, sql: str, settings: str = "", password: str = "", expect: int | None = 0) -> str:
         arguments = ["psql", "-XAtw", "-v", "VERBOSITY=verbose", "-c", sql, f"host=127.0.0.1 port={self.port} user=app {settings}"]
         done = run(arguments, expect=expect, environment={"PGPASSWORD": password})
-        return (done.stdout + done.stderr).strip()
+        # psql names the database after the user, so tests with several users get the warning about a second name.
+        return (done.stdout + re.sub("WARNING: .* has the same data as .*\nHINT: .*\n", "", done.stderr)).strip()
 
     def metric(self, name: str) -> float:
         lines = Client(self.metrics_port).request("GET", "/metrics").text.splitlines()

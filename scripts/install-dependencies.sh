@@ -57,6 +57,7 @@ tests | nightly)
         nginx-light                                             # is configured by templates in the end-to-end tests
         postgresql-client                                       # psql
         postgresql                                              # pgbench, and the server that the port is compared with
+        ruby-activerecord ruby-pg                               # an application on the PostgreSQL port
     )
     ;;
 *) fail "--for takes build, packages, tests or nightly, not '$purpose'" ;;

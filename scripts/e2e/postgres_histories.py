@@ -102,7 +102,7 @@ def test_checker(workspace: Workspace) -> None:
         for sabotage, rest, kind in [
             ("SELECT 1", "SELECT * FROM t", None),
             ("UPDATE t SET a = 2", "SELECT * FROM t; -- second", ("SELECT", "", "", False)),
-            ("UPDATE t SET a = 2", "BEGIN\nDELETE FROM t WHERE a = 1; -- waiting\nCOMMIT", ("DELETE", "", "", False)),
+            ("ALTER TABLE t ADD CHECK (a < 2)", "BEGIN\nUPDATE t SET a = 2; -- waiting\nCOMMIT", ("UPDATE", "", "23514", False)),
             ("SELECT setval('t_id_seq', 9)", "", ("SELECT", "", "", True)),
             ("ALTER TABLE t DROP CONSTRAINT t_a_check; ALTER TABLE t ADD CHECK (a >= 0)", "", ("INSERT", "23514", "", True)),
         ]:

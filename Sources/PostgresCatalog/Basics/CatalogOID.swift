@@ -17,6 +17,8 @@ struct CatalogOID {
     static let (pgAttrdef, pgConstraint, pgNamespace): (UInt32, UInt32, UInt32) = (2604, 2606, 2615)
     static let pgRewrite: UInt32 = 2618
 
+    static let pgExtension: UInt32 = 3079
+
     /// Clients write OIDs into SQL as int4 constants, so they stay below 2^31.
     private static let range: Range<UInt32> = 100_000..<0x7FFF_FFFF
     private var taken: Set<UInt32> = []

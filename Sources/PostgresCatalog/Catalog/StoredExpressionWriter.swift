@@ -18,6 +18,10 @@ struct StoredExpressionWriter {
             throw PostgresError("42704", "data type \(plain.type) has no default operator class for access method \"btree\"")
         }
         if plain.isExact, let text = plain.sql { return (text, nil) }
+        // The labels of an enumeration can change, so a definition cannot carry its type.
+        if expression.contains(where: { $0.strings("fields").last.flatMap(table.column(named:))?.type.enumeration != nil }) {
+            throw expression.unsupported("an enumeration in a check, an index or a generated column that plain SQLite cannot evaluate")
+        }
         do {
             let arguments = try arguments(for: expression, as: type)
             guard scope.session.allowsExpressionFunctions else {

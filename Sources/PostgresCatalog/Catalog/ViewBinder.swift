@@ -32,6 +32,12 @@ struct ViewBinder {
             editor.replace(
                 index, count: node.has("schemaname") ? 3 : 1, with: "\(relation.schema).\(PostgresIdentifier.quoted(relation.name))")
         }
+        for node in nodes.compactMap({ $0.node("typeName") }) where node.nodes("names").count == 1 {
+            guard (try? PostgresType(typeName: node, context))?.enumeration != nil, let index = editor.index(at: node.location) else {
+                continue
+            }
+            editor.replace(index, with: "public." + editor.text(at: index))
+        }
         let output = scope.searching([]).plainContext()
         for node in nodes where node.kind == "A_Const" {
             guard let (value, type) = node.position.flatMap({ bindings.constants[$0] }), fixesTimes || type == .regclass,

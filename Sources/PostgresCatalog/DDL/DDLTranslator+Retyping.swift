@@ -20,7 +20,7 @@ extension DDLTranslator {
             default: remaining.append(action)
             }
         }
-        let old = CatalogTable(draft: draft)
+        let old = CatalogTable(draft: draft, in: catalog)
         let dropped = changes.filter { !isChange($0) }.compactMap { $0.string("name") }
         let retyped = try retypedColumns(changes.filter(isChange), of: old, dropping: dropped)
         func isAffected(_ expression: DeclaredExpression) -> Bool {
@@ -36,7 +36,7 @@ extension DDLTranslator {
         for index in indexes { plan.run("DROP INDEX " + quoted(index.name)) }
         for action in changes { try alter(&draft, action) }
 
-        let new = CatalogTable(draft: draft)
+        let new = CatalogTable(draft: draft, in: catalog)
         try checkKeys(on: retyped.converted, of: new)
         for check in checks where draft.constraints.contains(check) { try restore(check, of: old, in: new) }
         for index in indexes where draft.indexes.contains(index) { try restore(index, of: old, in: new) }

@@ -8,6 +8,7 @@ package struct CatalogSession: Sendable {
     package var searchPath = ["$user", "public"]
     /// Takes the name of a table.
     package var mayWrite: @Sendable (String) -> Bool = { _ in true }
+    package var mayRead: @Sendable (String) -> Bool = { _ in true }
     package var mayChangeSchema = true
     /// Whether every host can evaluate `ExpressionFunctions`.
     package var allowsExpressionFunctions = false

@@ -45,7 +45,7 @@ extension Term {
             digits.count <= 15 && digits.drop { $0 != UInt8(ascii: ".") }.count <= 5 && digits.allSatisfy { $0 <= UInt8(ascii: "9") }
         }
         switch (type.kind, value) {
-        case (_, .null), (.bool, _), (.integer, _), (.oid, _), (.bytea, _), (.uuid, _): return true
+        case (_, .null), (.bool, _), (.integer, _), (.oid, _), (.bytea, _), (.uuid, _), (.enumeration, _): return true
         case (.text, _): return type.oid != PostgresType.bpchar.oid
         case (.numeric, .text(let digits)): return isShort(digits)
         case (.float, .real(let number)): return isShort(String(number).utf8)

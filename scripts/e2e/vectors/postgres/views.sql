@@ -44,3 +44,5 @@ SELECT pg_get_indexdef('q_large'::regclass)
 CREATE TABLE g (a int REFERENCES q, b int, half int GENERATED ALWAYS AS (b / 2) STORED)
 ALTER TABLE g ALTER b TYPE numeric
 ALTER TABLE g ALTER a TYPE text
+ALTER TABLE g ADD quarter int GENERATED ALWAYS AS (half / 2) STORED
+CREATE TYPE mood AS ENUM ('ok'); CREATE VIEW moods AS SELECT 'ok'::mood AS m FROM u

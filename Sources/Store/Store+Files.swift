@@ -34,6 +34,7 @@ extension Store {
         // Guards are only disabled where no other program can reach the database.
         guard options.guardsTables, let commits = try files.foreignCommits(connection) else { return }
         context.recorder?.hasForeignChanges = true
+        replica.tally?.activity.advanceEpoch()
         let (known, actors) = (ledger, replica.sites.actors)
         do throws(StoreError) {
             try replica.sites.reload(connection)

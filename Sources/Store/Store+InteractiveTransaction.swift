@@ -23,6 +23,34 @@ package struct InteractiveTransaction {
             throw error
         }
     }
+
+    /// Runs `body` without the restrictions of the transaction's token.
+    package func unrestricted<Result>(_ body: () -> Result) -> Result {
+        let context = store.context
+        let saved = (context.bearer, context.visible, context.isVisibleSchemaStale, store.schemaRevision)
+        (context.bearer, context.visible) = (nil, nil)
+        defer {
+            (context.bearer, context.visible) = (saved.0, saved.1)
+            context.isVisibleSchemaStale = saved.2 || saved.3 != store.schemaRevision
+        }
+        return body()
+    }
+
+    /// Whether a commit since `earlier` may have changed one of these tables or views.
+    ///
+    /// - Parameter names: in their folded forms. Those that name neither a table nor a view are ignored.
+    package func mayHaveChanged(_ names: BytewiseSet, since earlier: ChangeCounts) throws(StoreError) -> Bool {
+        guard let current = store.replica.tally?.activity.counts, current.epoch == earlier.epoch else { return true }
+        guard current.commits != earlier.commits else { return false }
+        let relations = try store.connection.statement("SELECT name FROM sqlite_schema WHERE type IN ('table', 'view')")
+        defer { relations.reset() }
+        while try relations.step() {
+            let name = relations.text(0)
+            // Views and tables that are not replicated have no count.
+            if names.contains(folded(name)), current.rows[name] == nil || current.rows[name] != earlier.rows[name] { return true }
+        }
+        return false
+    }
 }
 
 extension Store {

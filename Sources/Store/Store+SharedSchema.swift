@@ -30,6 +30,9 @@ extension Store {
     /// Changes whenever `schemaInForce` may have changed, also inside a transaction and with its rollback. It never repeats.
     package var schemaRevision: UInt64 { replica.schemaRevision }
 
+    /// The schema is shared, or will be once this node has synced.
+    package var acceptsDDL: Bool { replica.shared.isActive }
+
     /// The visible tables as this node has them now, in both modes and including the effects of an open transaction.
     package func schemaInForce() throws(StoreError) -> DeclaredSchema { try describer().inForce().schema }
 

@@ -22,29 +22,35 @@ extension Store {
     }
 
     /// Runs the statements within the open transaction and turns what they changed into a version. The caller commits.
-    func capture(_ statements: [Statement], key: RequestKey?, willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
-        var outcome = if let key { try capture(statements, once: key, willRun) } else { try capture(statements, willRun) }
+    func capture(_ statements: [Statement], key: RequestKey?, accept: ResultCheck? = nil, willRun: () -> Void) throws(StoreError)
+        -> TransactionOutcome
+    {
+        var outcome = if let key { try capture(statements, once: key, accept, willRun) } else { try capture(statements, accept, willRun) }
         if outcome.version == nil { outcome.position = ReadPosition(of: ledger, at: actor) }
         return outcome
     }
 
-    private func capture(_ statements: [Statement], once key: RequestKey, _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
+    private func capture(_ statements: [Statement], once key: RequestKey, _ accept: ResultCheck?, _ willRun: () -> Void) throws(StoreError)
+        -> TransactionOutcome
+    {
         let (log, digest) = (RequestLog(connection: connection), RequestDigest(statements))
         if let known = try log.find(key, digest, replica) { return known }
-        let outcome = try capture(statements, willRun)
+        let outcome = try capture(statements, accept, willRun)
         context.setCapturing(false)
         defer { context.setCapturing(true) }
         try log.record(key, digest, outcome, replica)
         return outcome
     }
 
-    private func capture(_ statements: [Statement], _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
+    private func capture(_ statements: [Statement], _ accept: ResultCheck?, _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome
+    {
         context.beginTransaction()
         let mark = context.recorder?.mark
         // A single statement is only ever rolled back completely, so it needs no savepoint tracking.
         if statements.count > 1 { try connection.statement(.enlist).run() }
         if context.visible != nil { try statementRunner.forgetLastStatement() }
         let results = try runStatements(statements, willRun)
+        try accept?(results)
         willRun()
         if replica.shared.isHolding { try sharedSchema.checkHeldTables() }
         return try finishCapture(results, since: mark)
@@ -74,12 +80,12 @@ extension Store {
 
     /// Like `capture`, with the rights of a token.
     func capture(
-        _ statements: [Statement], key: RequestKey?, by bearer: Bearer, willRun: () -> Void
+        _ statements: [Statement], key: RequestKey?, by bearer: Bearer, accept: ResultCheck? = nil, willRun: () -> Void
     ) throws(StoreError) -> TransactionOutcome {
         var key = key
         // Idempotency keys of the unrestricted token have no owner, as in releases that had only that token.
         if bearer.rights.name != Rights.everything.name { key?.owner = bearer.rights.name }
-        return try withRights(of: bearer) { () throws(StoreError) in try capture(statements, key: key, willRun: willRun) }
+        return try withRights(of: bearer) { () throws(StoreError) in try capture(statements, key: key, accept: accept, willRun: willRun) }
     }
 
     /// Runs `body` within the open transaction, and checks its statements against the rights of a token.

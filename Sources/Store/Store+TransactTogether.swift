@@ -1,5 +1,8 @@
 import PatinaCore
 
+/// Decides whether a transaction with these results may commit.
+package typealias ResultCheck = @Sendable ([StatementResult]) throws(StoreError) -> Void
+
 /// A local transaction for a group commit (`Store.transactTogether`).
 public struct SharedTransaction {
     public var statements: [Statement]
@@ -13,6 +16,8 @@ public struct SharedTransaction {
     public var didEnd: () -> Void
     /// Nil means no restrictions.
     package var bearer: Bearer?
+    /// Called with the results of its statements, and again if it has to be rerun. If it throws, the transaction is rolled back.
+    package var accept: ResultCheck?
 
     public init(
         _ statements: [Statement], key: RequestKey? = nil, willBegin: @escaping () -> Void = {}, willRun: @escaping () -> Void = {},
@@ -114,9 +119,11 @@ private struct TransactionGroup {
             if isFirst { try store.beginWriting() } else { try store.connection.statement(.savepoint).run() }
             let outcome =
                 if let bearer = transaction.bearer {
-                    try store.capture(transaction.statements, key: transaction.key, by: bearer, willRun: transaction.willRun)
+                    try store.capture(
+                        transaction.statements, key: transaction.key, by: bearer, accept: transaction.accept, willRun: transaction.willRun)
                 } else {
-                    try store.capture(transaction.statements, key: transaction.key, willRun: transaction.willRun)
+                    try store.capture(
+                        transaction.statements, key: transaction.key, accept: transaction.accept, willRun: transaction.willRun)
                 }
             if !isFirst { try store.connection.statement(.release).run() }
             // Memory is updated before the commit, so that the next transaction gets the next version. `recover` and `commit` undo that on

@@ -368,6 +368,7 @@ public final class Store: TransactionOwner {
     }
 
     func commitWriting() throws(StoreError) {
+        if replica.hasNewSchema || context.recorder?.hasForeignChanges == true { replica.tally?.isIncomplete = true }
         try commitAndPublish()
         replica.tally?.commit(replica.sites)
         if replica.hasNewSchema || statementRunner.hasNewStatistics {

@@ -95,6 +95,27 @@ struct IdentityTests {
         #expect(try allocator.next(big) == 42)
     }
 
+    @Test func aFailedProbeLeavesTheCounterUnknown() throws {
+        let (session, big) = (SessionSequences(Disk().allocator(1, isFounder: true)), sequence(.big))
+        let probe = try #require(session.allocator.probes(for: [big]).first)
+        session.allocator.seed(probe, highest: nil)
+        #expect(session.allocator.probes(for: [big]).count == 1)
+        session.noteFailure(of: probe, code: "53000")
+        #expect(#expect(throws: PostgresError.self) { try session.next(big) }?.code == "53000")
+    }
+
+    @Test(arguments: [1, 900] as [Int64]) func aCrashDuringTheCommitOfARestartRepeatsNoValue(_ value: Int64) throws {
+        let (disk, big) = (Disk(), sequence(.big))
+        let allocator = disk.allocator(1, isFounder: true)
+        try allocator.set(big, to: 500, isCalled: true)
+        var pending = PendingCounter(big, at: value, isCalled: false)
+        #expect(try allocator.next(big, from: &pending) == value)
+        try allocator.prepare([pending])
+        #expect(try disk.allocator(1, isFounder: true).next(big) == max(500, value) + 1)
+        allocator.finish([pending], isCommitted: true)
+        #expect(try disk.allocator(1, isFounder: true).next(big) == value + 1)
+    }
+
     @Test func setvalNeverMovesANodeIntoAnotherNodesRange() throws {
         let (session, big) = (SessionSequences(Disk().allocator(1)), sequence(.big))
         #expect(#expect(throws: PostgresError.self) { try session.last() }?.code == "55000")

@@ -132,7 +132,7 @@ def test_closed_without_authentication(workspace: Workspace) -> None:
 
 def test_idle_transaction_beside_replication(workspace: Workspace) -> None:
     """An idle transaction loses the writer to replication, and LISTEN delivers the keys of merged and local changes."""
-    ash = Server(workspace, "ash").start()
+    ash = Server(workspace, "ash", pg='lease_timeout = "1s"').start()
     birch = Server(workspace, "birch", ash).start()
     workspace.wait_for_members([ash, birch])
     (idle, _), (listener, _) = session(ash.port), session(ash.port)

@@ -10,9 +10,6 @@ package protocol SessionSQLProvider: SQLProvider {
 }
 
 /// `SQLAccess` with the schema and with transactions that wait for their client.
-///
-/// A session plans its statements for the schema. Its transactions therefore fail with `StoreError.outdatedPlan`, before they
-/// run, if a migration commits while they wait for the writer.
 package protocol SessionSQLAccess: SQLAccess {
     /// Equals `schema().revision`, and costs one lock.
     var schemaRevision: UInt64 { get }
@@ -23,9 +20,10 @@ package protocol SessionSQLAccess: SQLAccess {
     /// The committed tables that the principal may know. A change is published before its transaction is answered.
     func schema() -> SessionSchema
 
-    /// Like `transact(_:key:timeout:answer:)`, for statements that were planned at this value of `migrations`.
+    /// Like `transact(_:key:timeout:answer:)`, with conditions that the writer checks.
     func transact(
-        _ statements: [Statement], plannedAt: UInt64, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+        _ statements: [Statement], if conditions: WriteConditions,
+        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void
 
     /// Like `query(_:timeout:into:)`, but may run the query on the calling thread until it ends or the sink is full.
@@ -48,7 +46,7 @@ package struct SessionSchema: Sendable {
     package var revision: UInt64
     /// Its tables are in the order of their creation on this node.
     package var declared: DeclaredSchema
-    /// DDL is possible, because the schema is shared.
+    /// DDL is possible, because the schema is shared, or will be once the node has synced.
     package var isShared: Bool
     /// Grows with each migration of another host that this node has applied, and with each of its own that converts a column.
     package var migrations: UInt64 = 0
@@ -60,9 +58,43 @@ package struct SessionSchema: Sendable {
     }
 }
 
+/// What must hold for a session's write in a group commit.
+package struct WriteConditions: Sendable {
+    /// The `SessionSchema.revision` for which the statements were planned. With any other, they fail with `StoreError.outdatedPlan`.
+    package let revision: UInt64
+    /// Runs on the writer's thread, before the commit.
+    package let accept: ResultCheck?
+
+    package init(revision: UInt64, accept: ResultCheck? = nil) { (self.revision, self.accept) = (revision, accept) }
+}
+
+/// The terms on which a transaction holds the node's only writer.
+package struct LeaseTerms: Sendable {
+    /// Names the client in health problems and in the log.
+    package let holder: String
+    /// The transaction is rolled back once other writes have waited this long in total for its client.
+    package let contention: Duration
+    /// The folded names of the tables that the transaction has read in a snapshot, with that snapshot's counts. If one has changed, the
+    /// lease fails with `StoreError.serializationFailure`.
+    package var reads: (tables: BytewiseSet, since: ChangeCounts)?
+
+    package init(holder: String, contention: Duration) { (self.holder, self.contention) = (holder, contention) }
+}
+
+extension StoreError {
+    package static let serializationFailure = busy(message: "could not serialize access due to concurrent update")
+}
+
+/// State outside of the database that commits together with a lease. Both calls are made on the writer's thread, between other writes.
+package protocol CommitParticipant: Sendable {
+    /// If it throws, the transaction is rolled back, and `finish` is not called.
+    func prepare() throws(StoreError)
+
+    func finish(isCommitted: Bool)
+}
+
 package enum SQLTransactionKind: Sendable {
-    /// A lease on the node's only writer. It is rolled back once other writes have waited `contention` in total for its idle client.
-    case write(contention: Duration)
+    case write(LeaseTerms)
     /// A read-only snapshot on a connection of its own.
     case snapshot
 }
@@ -74,6 +106,9 @@ package enum SQLTransactionKind: Sendable {
 package protocol SQLTransaction: AnyObject, Sendable {
     /// The schema after the last answered request, with this transaction's own changes.
     var schema: SessionSchema { get }
+
+    /// For a snapshot that has answered a request, the counts from just before it began.
+    var changeCounts: ChangeCounts? { get }
 
     /// Why everything was rolled back, including the savepoints; nil while the transaction is open. SQLite does that when it interrupts a
     /// statement that writes. It is set before the failed request is answered, and later requests fail with it.
@@ -90,13 +125,16 @@ package protocol SQLTransaction: AnyObject, Sendable {
     /// - Returns: a function that cancels the query.
     func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void
 
-    /// While this is set, the caller works on input that has already arrived, so the time does not count as waiting for the client.
-    func setPreparing(_ isPreparing: Bool)
+    /// Runs a query of the server's own in a lease, whatever the principal may read.
+    func runUnrestricted(_ query: Statement, answer: @escaping @Sendable (Result<[StatementResult], StoreError>) -> Void)
+
+    /// Only the time during which this is set counts against `LeaseTerms.contention`.
+    func setWaitingForClient(_ isWaiting: Bool)
 
     /// Fails the running request, or the one that waits for the writer, with `.interrupted`.
     func interrupt()
 
-    func commit(answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
+    func commit(with participant: (any CommitParticipant)?, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
 
     /// Interrupts the running request, and fails the waiting ones. It does nothing after the transaction has ended.
     func rollBack()

@@ -37,7 +37,7 @@ struct PostgresConfiguration: Hashable, Sendable {
             "the database names that clients may connect to; others fail with 3D000. All names refer to the same data"),
         Setting("api.pg.max_connections", ours: true, "100", "the maximum number of sessions, 1 to 10000. Each uses a thread"),
         Setting(
-            "api.pg.lease_timeout", ours: true, "\"1s\"",
+            "api.pg.lease_timeout", ours: true, "\"5s\"",
             "how long other writes, including replication, wait in total for the idle client of an open transaction before that "
                 + "transaction is rolled back"),
         Setting(

@@ -24,6 +24,14 @@ package struct IdentityProbe: Sendable {
     /// In SQLite's dialect. It returns one row with one column.
     package let sql: String
     let sequence: any IdentitySequence
+
+    package var key: String { sequence.key }
+
+    /// The lowest value that the sequence may continue with, given the query's result.
+    func value(after highest: Value) -> Int64 {
+        guard case .integer(let value) = highest, value <= sequence.width.maximum else { return 1 }
+        return value + sequence.increment
+    }
 }
 
 /// How many of its own versions a node had when a process started. If it later has more between the two numbers, peers have returned
@@ -47,6 +55,7 @@ package final class IdentityAllocator: Sendable {
     static let reservationLimit: Int64 = 4_096
 
     private struct Counter {
+        /// A lower bound. The next value is also at least one increment above `last`.
         var next: Int64
         /// Values below this one are covered by the saved state.
         var reserved: Int64
@@ -71,6 +80,14 @@ package final class IdentityAllocator: Sendable {
         /// This process has handed out values that an earlier start from the same files may have handed out too.
         var mayHaveRepeated = false
         var versions: VersionCount?
+        /// The counters of the transaction that is committing. It holds the writer, so there is only one.
+        var committing: [PendingCounter] = []
+
+        mutating func noteIssued(_ value: Int64, _ width: IdentityWidth) {
+            if !mayHaveRepeated { mayHaveRepeated = !ranges.randomClaims.contains { $0.width == width && $0.values.contains(value) } }
+        }
+
+        func canContinue(from value: Int64, _ width: IdentityWidth) -> Bool { ranges.isGapless || ranges.owns(value, width) }
     }
 
     /// The saved counters belong to a database that has since been restored or copied, so `retireRanges` must be called.
@@ -215,34 +232,34 @@ package final class IdentityAllocator: Sendable {
     /// The queries for those sequences whose counters are unknown, for example because the saved state was lost.
     package func probes(for sequences: [some IdentitySequence]) -> [IdentityProbe] {
         state.withLock { state in
-            sequences.compactMap { sequence in
-                guard let owner = sequence.column, state.counters[sequence.key]?.needsProbe ?? true else { return nil }
-                _ = state.ranges.value(from: sequence.start, sequence.width)
-                let (table, column) = (quoted(owner.table), quoted(owner.name))
-                let maxima = state.ranges.usable(sequence.width).suffix(32).reversed().map { range -> String in
-                    let (first, last) = (range.values.lowerBound, range.values.upperBound)
-                    let rows = "FROM \(table) WHERE \(column) BETWEEN"
-                    // Imported keys that fill a range go on in the next ones. The upper half of the type is left out, so that one
-                    // very large key does not exhaust the sequence.
-                    let isFull = "EXISTS (SELECT 1 \(rows) \(last - sequence.width.rangeSize / 16) AND \(last))"
-                    let end = "CASE WHEN \(isFull) THEN \(max(last, sequence.width.maximum / 2)) ELSE \(last) END"
-                    return "(SELECT max(\(column)) \(rows) \(first) AND \(end)), "
-                }
-                return IdentityProbe(sql: "SELECT coalesce(\(maxima.joined())NULL, NULL)", sequence: sequence)
-            }
+            sequences.compactMap { state.counters[$0.key]?.needsProbe ?? true ? Self.probe(for: $0, in: &state) : nil }
         }
     }
 
-    /// Sets the counter from the result of the probe. `highest` is nil if the query failed.
+    private static func probe(for sequence: some IdentitySequence, in state: inout State) -> IdentityProbe? {
+        guard let owner = sequence.column else { return nil }
+        _ = state.ranges.value(from: sequence.start, sequence.width)
+        let (table, column) = (quoted(owner.table), quoted(owner.name))
+        let maxima = state.ranges.usable(sequence.width).suffix(32).reversed().map { range -> String in
+            let (first, last) = (range.values.lowerBound, range.values.upperBound)
+            let rows = "FROM \(table) WHERE \(column) BETWEEN"
+            // Imported keys that fill a range go on in the next ones. The upper half of the type is left out, so that one
+            // very large key does not exhaust the sequence.
+            let isFull = "EXISTS (SELECT 1 \(rows) \(last - sequence.width.rangeSize / 16) AND \(last))"
+            let end = "CASE WHEN \(isFull) THEN \(max(last, sequence.width.maximum / 2)) ELSE \(last) END"
+            return "(SELECT max(\(column)) \(rows) \(first) AND \(end)), "
+        }
+        return IdentityProbe(sql: "SELECT coalesce(\(maxima.joined())NULL, NULL)", sequence: sequence)
+    }
+
+    /// Sets the counter from the result of the probe. `highest` is nil if the query failed, and the counter then stays unknown.
     package func seed(_ probe: IdentityProbe, highest: Value?) {
+        guard let highest else { return }
         state.withLock { state in
             let start = probe.sequence.start
             var counter = state.counters[probe.sequence.key] ?? Counter(next: start, reserved: start, isProvisional: true, needsProbe: true)
             guard counter.needsProbe else { return }
-            counter.needsProbe = false
-            if case .integer(let value) = highest, value <= probe.sequence.width.maximum {
-                counter.next = max(counter.next, value + probe.sequence.increment)
-            }
+            (counter.next, counter.needsProbe) = (max(counter.next, probe.value(after: highest)), false)
             Self.put(counter, for: probe.sequence, in: &state)
         }
     }
@@ -250,8 +267,10 @@ package final class IdentityAllocator: Sendable {
     package func next(_ sequence: some IdentitySequence) throws -> Int64 {
         try state.withLock { state in
             var counter = state.counters[sequence.key] ?? Counter(next: sequence.start, reserved: sequence.start)
-            guard let value = state.ranges.value(from: counter.next, sequence.width) else { throw IdentityError.exhausted }
-            (counter.next, counter.last, counter.issued) = (value + sequence.increment, value, counter.issued + 1)
+            // The increment may have changed since the last value.
+            let lowest = max(counter.next, counter.last.map { $0 + sequence.increment } ?? 1)
+            guard let value = state.ranges.value(from: lowest, sequence.width) else { throw IdentityError.exhausted }
+            (counter.next, counter.last, counter.issued) = (value + 1, value, counter.issued + 1)
             let needsSave = value >= counter.reserved || state.ranges.own != state.savedRanges
             counter.isProvisional = false
             if needsSave {
@@ -259,9 +278,7 @@ package final class IdentityAllocator: Sendable {
                 counter.reserved = value + min(count * sequence.increment, max(sequence.increment, Self.reservationLimit))
             }
             try replace(counter, for: sequence, in: &state, saves: needsSave)
-            if !state.mayHaveRepeated {
-                state.mayHaveRepeated = !state.ranges.randomClaims.contains { $0.width == sequence.width && $0.values.contains(value) }
-            }
+            state.noteIssued(value, sequence.width)
             return value
         }
     }
@@ -270,25 +287,68 @@ package final class IdentityAllocator: Sendable {
     /// so the counter moves past the rows that the table then has.
     package func set(_ sequence: some IdentitySequence, to value: Int64, isCalled: Bool) throws {
         try state.withLock { state in
-            guard state.ranges.isGapless || state.ranges.owns(value, sequence.width) else {
+            guard state.canContinue(from: value, sequence.width) else {
                 state.counters[sequence.key]?.needsProbe = true
                 state.generation += 1
                 return
             }
             let next = isCalled ? value + sequence.increment : value
-            try replace(Counter(next: next, reserved: next, last: isCalled ? value : nil), for: sequence, in: &state, saves: true)
-        }
-    }
-
-    /// Forgets the counter, so that the next write continues after the rows that the table then has.
-    package func restart(_ sequence: some IdentitySequence) {
-        state.withLock { state in
-            state.counters[sequence.key] = nil
-            state.generation += 1
+            try replace(Counter(next: value, reserved: next, last: isCalled ? value : nil), for: sequence, in: &state, saves: true)
         }
     }
 
     package func last(_ sequence: some IdentitySequence) -> Int64? { state.withLock { $0.counters[sequence.key]?.last } }
+
+    // MARK: Counters of open transactions
+
+    /// Whether this node can hand out `value`, now or after claiming its range.
+    package func canContinue(_ sequence: some IdentitySequence, from value: Int64) -> Bool {
+        state.withLock { $0.canContinue(from: value, sequence.width) }
+    }
+
+    /// Nil if the sequence belongs to no column.
+    package func probe(for sequence: some IdentitySequence) -> IdentityProbe? { state.withLock { Self.probe(for: sequence, in: &$0) } }
+
+    package func next(_ sequence: some IdentitySequence, from pending: inout PendingCounter) throws -> Int64 {
+        let value = try state.withLock { [lowest = pending.value(increment: sequence.increment)] state in
+            guard let value = state.ranges.value(from: lowest, sequence.width) else { throw IdentityError.exhausted }
+            do { if state.ranges.own != state.savedRanges { try store(&state) } } catch { throw IdentityError.unsaved(error) }
+            state.noteIssued(value, sequence.width)
+            return value
+        }
+        pending = PendingCounter(sequence, at: value, isCalled: true)
+        return value
+    }
+
+    /// Call it before the commit. It saves the higher of each old and new counter, which is safe whether or not the commit happens.
+    package func prepare(_ counters: [PendingCounter]) throws {
+        try state.withLock { state in
+            state.committing = counters.filter { !$0.isProvisional }
+            do { if !state.committing.isEmpty { try store(&state) } } catch {
+                state.committing = []
+                throw IdentityError.unsaved(error)
+            }
+        }
+    }
+
+    /// Call it after `prepare`, once the transaction has ended, and before the next write.
+    package func finish(_ counters: [PendingCounter], isCommitted: Bool) {
+        state.withLock { state in
+            let needsSave = !isCommitted || counters.contains { state.counters[$0.sequence.key]?.isProvisional == false }
+            for pending in counters where isCommitted {
+                let counter = Counter(
+                    next: pending.next, reserved: pending.reserved, last: pending.last, isProvisional: pending.isProvisional,
+                    needsProbe: pending.needsProbe)
+                Self.put(counter, for: pending.sequence, in: &state)
+            }
+            state.committing = []
+            state.generation += 1
+            // After a failure, the file keeps counters that are too high, which only leaves a gap.
+            if needsSave { try? store(&state) }
+        }
+    }
+
+    // MARK: Saving
 
     private func replace(_ counter: Counter, for sequence: some IdentitySequence, in state: inout State, saves: Bool) throws {
         let previous = state.counters[sequence.key]
@@ -302,8 +362,11 @@ package final class IdentityAllocator: Sendable {
 
     private func store(_ state: inout State) throws {
         var lines = [Self.header(state.ranges.node), IdentityRange.encode(state.ranges.own)]
+        // unordered: the result is a dictionary too.
+        var reserved = state.counters.filter { !$0.value.isProvisional }.mapValues(\.reserved)
+        for pending in state.committing { reserved[pending.sequence.key] = max(reserved[pending.sequence.key] ?? 0, pending.reserved) }
         // unordered: sorted afterwards.
-        lines += state.counters.filter { !$0.value.isProvisional }.map { "\($0.key) \($0.value.reserved)" }.sorted()
+        lines += reserved.map { "\($0.key) \($0.value)" }.sorted()
         if state.ranges.lineage != 0 { lines.append("\(Self.lineagePrefix)\(state.ranges.lineage)") }
         if let versions = state.versions { lines.append("\(Self.versionsPrefix)\(versions.retiredAt) \(versions.floor) \(versions.count)") }
         try save(lines.joined(separator: "\n") + "\n")

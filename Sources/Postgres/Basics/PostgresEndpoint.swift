@@ -18,7 +18,7 @@ package struct PostgresEndpoint: Sendable {
     package var databases: [String] = []
     package var maximumConnections = defaultConnections
     /// How long other writes wait in total for the idle client of a transaction before the transaction is rolled back.
-    package var leaseTimeout = Duration.seconds(1)
+    package var leaseTimeout = Duration.seconds(5)
     /// Clients need no password if both of these are nil.
     package var sharedToken: String?
     package var namedTokens: (any TokenSource)?

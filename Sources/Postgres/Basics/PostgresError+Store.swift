@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import PatinaPostgresTypes
 import PatinaStore
@@ -8,6 +9,12 @@ extension PostgresError {
     /// Connection pools recognize a lost connection by the words "terminating connection".
     static let shuttingDown = PostgresError("57P01", "terminating connection because the agent is shutting down")
     static let disconnected = PostgresError("08006", "the connection to the client was lost")
+    static let changedResultType = {
+        var error = PostgresError("0A000", "cached plan must not change result type")
+        // Drivers prepare the statement again when they see this routine.
+        error.routine = "RevalidateCachedQuery"
+        return error
+    }()
 
     /// Converts any error that a statement can throw.
     ///
@@ -64,7 +71,7 @@ extension PostgresError {
     }
 
     private static func state(of error: StoreError) -> String {
-        if error.isMigrationConflict || error == .outdatedPlan { return "40001" }
+        if error.isMigrationConflict || error == .outdatedPlan || error == .serializationFailure { return "40001" }
         if error == .notReadOnly { return "25006" }
         if case .statementRefused = error { return "0A000" }
         // SQLite has one result code for all mistakes in a statement, so only its own messages identify its limits.

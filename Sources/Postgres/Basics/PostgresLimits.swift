@@ -29,6 +29,12 @@ enum PostgresLimits {
     static let copyBatchBytes = 32 << 20
 
     static let savepoints = 1_000
+    /// How long a transaction waits for the writer or for a snapshot, unless `lock_timeout` or twice the lease timeout is longer.
+    static let transactionWait = Duration.seconds(120)
+    /// How often a statement is planned while the schema keeps changing. A write holds the writer for the last time, which then succeeds.
+    static let planningAttempts = 3
+    /// The names that a snapshot remembers having read.
+    static let readNames = 65_536
     /// How long a write waits for the client's next message, to learn whether it is a whole transaction.
     static let syncWait = Duration.milliseconds(50)
     /// How long a statement on the writer may wait in `pg_sleep` or for an advisory lock.

@@ -42,8 +42,9 @@ extension PostgresSession {
     private func copyOut(_ plan: StatementPlan, options: [ParseNode]) throws -> StatementOutcome {
         guard let columns = plan.columns else { throw PostgresError("0A000", "COPY query must have a RETURNING clause") }
         let format = try CopyOptions.format(options, columns: columns.map(\.name), isInput: false)
-        let rows = try run(plan, []).rows
         let isBinary = format.kind == .binary
+        let rows = try run(plan, [], formats: isBinary ? .binary : .text).rows
+        let isEncoded = rows?.isEncoded == true
         output.copyResponse(isInput: false, isBinary: isBinary, columns: columns.count)
         let names: [[UInt8]?] = columns.map { output.isLatin1 ? Latin1.approximate($0.name) : Array($0.name.utf8) }
         if format.hasHeader { output.copyData { format.appendLine(names, isHeader: true, to: &$0) } }
@@ -51,8 +52,10 @@ extension PostgresSession {
         var header = isBinary ? CopyFormat.binaryHeader : []
         var count = 0
         while let row = try rows?.next() {
-            try control.checkInterruption()
-            let fields = try zip(row, columns).map { try encode($0, as: $1.type, isBinary: isBinary, isLatin1: output.isLatin1) }
+            if !isEncoded { try control.checkInterruption() }
+            let fields = try zip(row, columns).map {
+                isEncoded ? $0.encodedField : try encode($0, as: $1.type, isBinary: isBinary, isLatin1: output.isLatin1)
+            }
             output.copyData { bytes in
                 bytes += header
                 if isBinary { CopyFormat.appendBinaryRow(fields, to: &bytes) } else { format.appendLine(fields, to: &bytes) }
@@ -69,33 +72,37 @@ extension PostgresSession {
     private func copyIn(_ plan: StatementPlan, table: String, _ columns: [RelationColumn], _ format: CopyFormat) throws -> StatementOutcome
     {
         transaction.hasQueried = true
-        seedIdentities()
         output.copyResponse(isInput: true, isBinary: format.kind == .binary, columns: columns.count)
         try connection.flush()
         connection.requests.beginCopyIn()
         var decoder = CopyDecoder(format, columns: columns.map(\.name))
         let inputCharge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
         let batchCharge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
-        var (batch, batchBytes, count) = ([Statement](), 0, 0)
+        var (batch, batchBytes, count) = ([[Value]](), 0, 0)
         var isDone = false
         while !isDone {
             if let data = try nextCopyData() { decoder.receive(data) } else { isDone = true }
             if isDone { decoder.finish() }
-            transaction.handle?.setPreparing(true)
-            defer { transaction.handle?.setPreparing(false) }
             try inputCharge.set(3 * decoder.bufferedBytes, for: "a row of COPY")
             while let values = try nextRow(from: &decoder, table: table, columns, isBinary: format.kind == .binary) {
-                batch.append(try plan.statement(values))
-                (batchBytes, count) = (batchBytes + values.memoryBytes + 128, count + 1)
+                batch.append(values)
+                (batchBytes, count) = (batchBytes + values.memoryBytes + 16 * values.count + 192, count + 1)
                 if batchBytes < PostgresLimits.copyBatchBytes, (try? batchCharge.set(batchBytes, for: "COPY")) != nil { continue }
-                _ = try write(batch, of: plan, mayCommit: false)
-                // The first batch may have taken the writer.
-                transaction.handle?.setPreparing(true)
+                try insert(batch, with: plan, mayCommit: false)
                 (batch, batchBytes) = ([], 0)
             }
         }
-        if !batch.isEmpty { _ = try write(batch, of: plan) }
+        if !batch.isEmpty { try insert(batch, with: plan, mayCommit: true) }
         return StatementOutcome(tag: .counted("COPY"), changes: count)
+    }
+
+    private func insert(_ rows: [[Value]], with first: StatementPlan, mayCommit: Bool) throws {
+        try withCurrentPlan(first) { plan in
+            // The rows were parsed and rounded for the columns as they were before the migration.
+            guard plan.migrations == first.migrations else { throw PostgresError(StoreError.outdatedPlan) }
+            try seedIdentities()
+            _ = try write(rows.map(plan.statement), of: plan, mayCommit: mayCommit)
+        }
     }
 
     private func nextRow(from decoder: inout CopyDecoder, table: String, _ columns: [RelationColumn], isBinary: Bool) throws -> [Value]? {

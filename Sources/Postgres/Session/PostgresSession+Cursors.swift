@@ -21,7 +21,10 @@ extension PostgresSession {
         try portal.charge?.set(1_024 + 64 * plan.sql.utf8.count + declaration.parameters.memoryBytes, for: "a cursor")
         try add(portal, as: node.string("portalname") ?? "")
         // The query starts now, because a cursor sees the data as of its declaration.
-        portal.outcome = try run(plan, declaration.parameters)
+        do { portal.outcome = try run(plan, declaration.parameters) } catch {
+            portals[node.string("portalname") ?? ""] = nil
+            throw error
+        }
         portal.cursor = portal.outcome?.rows.map {
             ScrollingCursor($0, canScroll: options & CursorOption.noScroll == 0, memory: shared.memory)
         }

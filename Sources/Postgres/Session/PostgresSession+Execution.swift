@@ -1,62 +1,59 @@
-import Glibc
 import PatinaAccess
 import PatinaCore
 import PatinaIO
 import PatinaPostgresCatalog
 import PatinaPostgresSQL
 import PatinaPostgresTypes
+import PatinaPostgresWire
 import PatinaStore
 
 /// Runs statements on a reader, in a group commit, or in the transaction's lease or snapshot.
 extension PostgresSession {
     /// Runs the portal's statement up to its first rows.
-    func start(_ portal: Portal) throws -> StatementOutcome {
+    func start(_ portal: Portal, formats: FormatCodes? = nil) throws -> StatementOutcome {
         let outcome: StatementOutcome
         switch (portal.statement.body, portal.plan) {
         case (.utility(let entry), _):
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
         case (.definition(let entry), _): outcome = try define(entry)
-        case (_, let plan?): outcome = try run(plan, of: portal)
+        case (_, let plan?): outcome = try run(plan, portal.parameters, formats: formats)
         case (_, nil): outcome = .done("")
         }
         portal.outcome = outcome
         return outcome
     }
 
-    /// A statement that has waited for a migration is planned again, if it is the first of its transaction to use the writer.
-    private func run(_ plan: StatementPlan, of portal: Portal, attempts: Int = 3) throws -> StatementOutcome {
-        let isFirst = transaction.handle == nil
-        do {
-            return try run(plan, portal.parameters)
-        } catch let error as StoreError where error == .outdatedPlan && isFirst && attempts > 1 {
-            releaseHandle()
-            // The client has its columns already, and its parameters were converted to their types.
-            guard let new = try self.plan(for: portal.statement), new.columns == plan.columns, new.parameterTypes == plan.parameterTypes
-            else { throw error }
-            return try run(new, of: portal, attempts: attempts - 1)
+    /// - Parameter formats: those in which the rows will be sent, if they are known. The rows may then come back encoded.
+    func run(_ plan: StatementPlan, _ parameters: [Value], formats: FormatCodes? = nil) throws -> StatementOutcome {
+        if let error = plan.planningError { throw error }
+        if plan.writes || plan.locksRows || plan.changesSequences { try requireWritable(plan.command) }
+        transaction.hasQueried = true
+        return try withCurrentPlan(plan) { plan in
+            let statement = try plan.statement(parameters)
+            if plan.writes || plan.changesSequences { try seedIdentities() }
+            if plan.writes { return try write(statement, plan, formats: formats) }
+            shared.statistics.reads.add(1, ordering: .relaxed)
+            let rows = try read(statement, plan)
+            rows.convert = conversion(from: plan.storedTypes)
+            return StatementOutcome(tag: plan.tag, rows: rows)
         }
     }
 
-    func run(_ plan: StatementPlan, _ parameters: [Value]) throws -> StatementOutcome {
-        if let error = plan.planningError { throw error }
-        if plan.writes || plan.locksRows || plan.changesSequences { try requireWritable(plan.command) }
-        let statement = try plan.statement(parameters)
-        transaction.hasQueried = true
-        var outcome = StatementOutcome(tag: plan.tag)
-        if plan.writes || plan.changesSequences { seedIdentities() }
-        if plan.writes {
-            let result = try write(plan.preceding.map { Statement($0, statement.parameters) } + [statement], of: plan).last
-            if !plan.restartedTables.isEmpty { shared.identities.restartIdentities(of: plan.restartedTables, in: currentScope().catalog) }
-            if plan.columns != nil { outcome.rows = ResultRows(result?.rows?.rows ?? []) }
-            // A SELECT with a write in its WITH clause changes nothing itself, and reports the rows that it returns.
-            outcome.changes = plan.columns != nil ? result?.rows?.rows.count ?? 0 : result?.rowsAffected ?? 0
-        } else {
-            shared.statistics.reads.add(1, ordering: .relaxed)
-            outcome.rows = try read(statement, plan)
+    /// Calls `body` again with a new plan if it throws `StoreError.outdatedPlan`.
+    func withCurrentPlan<Result>(_ first: StatementPlan, _ body: (StatementPlan) throws -> Result) throws -> Result {
+        var plan = first
+        for attempt in 2...PostgresLimits.planningAttempts {
+            do { return try body(plan) } catch let error as StoreError where error == .outdatedPlan {
+                if plan.writes, attempt == PostgresLimits.planningAttempts { try takeWriter() }
+                plan = try replan(plan)
+            }
         }
-        if let types = plan.storedTypes { outcome.rows?.convert = { [context] in try SQLiteStatement.load($0, as: types, context) } }
-        return outcome
+        return try body(plan)
+    }
+
+    private func conversion(from types: [StoredType?]?) -> (([Value]) throws -> [Value])? {
+        types.map { [context] types in { try SQLiteStatement.load($0, as: types, context) } }
     }
 
     func requireWritable(_ command: @autoclosure () -> String) throws {
@@ -73,9 +70,15 @@ extension PostgresSession {
     private func read(_ statement: Statement, _ plan: StatementPlan) throws -> ResultRows {
         guard plan.usesTables else { return stream(statement, binding: plan.binding, in: nil) }
         if plan.locksRows || transaction.isRepeatable, !transaction.holdsWriter, try !isWholeTransaction() {
-            if plan.locksRows { try takeWriter() } else { try isolate() }
+            if plan.locksRows { try takeWriter() } else { try isolate(plan) }
         }
-        guard transaction.holdsWriter else { return stream(statement, binding: plan.binding, in: transaction.handle) }
+        guard plan.revision == schemaRevision else { throw StoreError.outdatedPlan }
+        guard transaction.holdsWriter else {
+            let rows = stream(statement, binding: plan.binding, in: transaction.handle)
+            // A column may have been converted while the query waited for a reader.
+            if transaction.handle == nil, !plan.isVolatile, plan.migrations != sql.migrations { throw StoreError.outdatedPlan }
+            return rows
+        }
         do {
             return ResultRows(try runInLease([statement], binding: plan.binding).last?.rows?.rows ?? [])
         } catch {
@@ -84,14 +87,16 @@ extension PostgresSession {
     }
 
     /// Starts a query on a reader, or in a snapshot.
-    func stream(_ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?) -> ResultRows {
+    func stream(
+        _ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?, access: (any SessionSQLAccess)? = nil
+    ) -> ResultRows {
         let sink = BatchSink()
         var cancel: @Sendable () -> Void = {}
         if let snapshot {
             cancel = snapshot.query(statement, timeout: nil, into: sink)
             control.onInterruption(cancel)
         } else {
-            sql.queryOnThisThread(statement, into: sink) {
+            (access ?? sql).queryOnThisThread(statement, into: sink) {
                 cancel = $0
                 control.onInterruption($0)
             }
@@ -116,23 +121,57 @@ extension PostgresSession {
         guard transaction.holdsWriter, transaction.handle?.abortion == error, error.code == .timeout || error.code == .overloaded else {
             return error
         }
-        return PostgresError("40001", "\(error)", hint: "Retry the transaction. Keep it short, or raise api.pg.lease_timeout.")
+        return PostgresError("40001", "\(error)", hint: "Retry the transaction. Keep it short, or raise the limit.")
     }
 
     // MARK: Writing
 
+    private func write(_ statement: Statement, _ plan: StatementPlan, formats: FormatCodes?) throws -> StatementOutcome {
+        let statements = plan.preceding.map { Statement($0, statement.parameters) } + [statement]
+        guard let columns = plan.columns else {
+            let result = try write(statements, of: plan, mayCommit: plan.restartedTables.isEmpty).last
+            if !plan.restartedTables.isEmpty { try sequences.restartIdentities(of: plan.restartedTables, in: currentScope().catalog) }
+            return StatementOutcome(tag: plan.tag, changes: result?.rowsAffected ?? 0)
+        }
+        let (convert, isLatin1) = (conversion(from: plan.storedTypes), output.isLatin1)
+        let encoder = formats.map { formats in
+            ResultEncoder { [self] row in
+                try zip(convert?(row) ?? row, columns.indices).map { value, index in
+                    try encode(value, as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1).map(Value.blob)
+                        ?? .null
+                }
+            }
+        }
+        let returned: [[Value]]
+        do {
+            returned = try write(statements, of: plan, mayCommit: encoder != nil, accept: encoder?.check).last?.rows?.rows ?? []
+        } catch {
+            throw encoder?.failure ?? error
+        }
+        let rows = ResultRows(encoder?.rows ?? returned)
+        if encoder?.rows == nil { rows.convert = convert } else { rows.isEncoded = true }
+        // A SELECT with a write in its WITH clause changes nothing itself, and reports the rows that it returns.
+        return StatementOutcome(tag: plan.tag, rows: rows, changes: returned.count)
+    }
+
     /// Runs statements in the current transaction. If they are all of it, they are committed together with other clients' writes.
     ///
-    /// - Parameter plan: nil for DDL, which is translated just before.
-    func write(_ statements: [Statement], of plan: StatementPlan?, mayCommit: Bool = true) throws -> [StatementResult] {
-        let (binding, plannedAt) = (plan?.binding, plan?.migrations ?? scopeMigrations)
+    /// - Parameters:
+    ///   - plan: nil for DDL, which was translated for the last `currentScope`.
+    ///   - accept: runs before such a commit.
+    /// - Throws: `StoreError.outdatedPlan`, before anything has run, if the writer has another schema.
+    func write(_ statements: [Statement], of plan: StatementPlan?, mayCommit: Bool = true, accept: ResultCheck? = nil) throws
+        -> [StatementResult]
+    {
+        let (binding, revision) = (plan?.binding, plan?.revision ?? scopeRevision)
         shared.statistics.writes.add(1, ordering: .relaxed)
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
-            results = try waitForWriter(binding: binding) { sql.transact(statements, plannedAt: plannedAt, answer: $0) }.results
+            let conditions = WriteConditions(revision: revision, accept: accept)
+            results = try waitForWriter(binding: binding) { sql.transact(statements, if: conditions, answer: $0) }.results
         } else {
             try takeWriter()
-            guard schema.migrations == plannedAt else { throw StoreError.outdatedPlan }
+            guard schemaRevision == revision else { throw StoreError.outdatedPlan }
             results = try runInLease(statements, binding: binding)
         }
         for result in results {
@@ -165,29 +204,6 @@ extension PostgresSession {
         do throws(StoreError) { return try result.get() } catch { throw cause(of: error, binding: binding) }
     }
 
-    /// This takes a few seconds at most, after a start. A session that holds the writer would keep the node from catching up, so it waits
-    /// before it takes the writer.
-    func awaitIdentities() {
-        while shared.identities.delays(statementsOf: currentScope().catalog), !transaction.holdsWriter, control.interruption == nil {
-            usleep(2_000)
-        }
-    }
-
-    /// Finds the highest values of identity columns whose counters are unknown.
-    func seedIdentities() {
-        awaitIdentities()
-        for probe in shared.identities.probes(for: currentScope().catalog) {
-            let statement = Statement(probe.sql)
-            // A table that this transaction has created exists only on the writer.
-            let rows =
-                transaction.holdsWriter
-                ? ResultRows((try? runInLease([statement]).last?.rows?.rows) ?? []) : stream(statement, binding: nil, in: nil)
-            let highest = try? rows.next()?.first
-            guard control.interruption == nil else { return }
-            shared.identities.seed(probe, highest: highest)
-        }
-    }
-
     // MARK: DDL
 
     /// A migration tool reads its version table at the start of the block. After another host's migration, it would repeat that one.
@@ -197,7 +213,24 @@ extension PostgresSession {
             "40001", "another transaction has migrated the schema since this transaction began", hint: "Retry the transaction.")
     }
 
+    /// DDL that has waited behind other DDL is translated again, unless that was a migration, which it might repeat.
     private func define(_ entry: ParseTree.Entry) throws -> StatementOutcome {
+        let migrations = schema.migrations
+        do { return try translateAndDefine(entry) } catch let error as StoreError where error == .outdatedPlan {
+            try takeWriter()
+            guard schema.migrations == migrations else { throw error }
+            return try translateAndDefine(entry)
+        }
+    }
+
+    private func writeDefinitions(_ statements: [Statement]) throws -> Int? {
+        let earlier = planner.scope?.names.catalog
+        let changes = try write(statements, of: nil).last?.rowsAffected
+        if transaction.holdsWriter, let earlier { try sequences.noteCreations(in: currentScope().catalog, since: earlier) }
+        return changes
+    }
+
+    private func translateAndDefine(_ entry: ParseTree.Entry) throws -> StatementOutcome {
         if DDLTranslator.changesSchema(entry.node) {
             try requireWritable("DDL")
             try checkMigrations()
@@ -212,19 +245,29 @@ extension PostgresSession {
             transaction.hasQueried = true
         }
         var pending: [Statement] = []
+        func runPendingInLease() throws {
+            let revision = scopeRevision
+            try takeWriter()
+            guard schemaRevision == revision else { throw StoreError.outdatedPlan }
+            if !pending.isEmpty { _ = try writeDefinitions(pending) }
+            pending = []
+        }
         for step in plan.steps {
             switch step {
             case .sqlite(let text): pending.append(Statement(text))
             case .postgres(let text):
-                try takeWriter()
-                if !pending.isEmpty { _ = try write(pending, of: nil) }
-                pending = []
+                try runPendingInLease()
                 let step = try run(try translate(text), [])
                 while try step.rows?.next() != nil {}
                 outcome.changes = step.changes
+                // A write can make the store carry out a postponed rebuild, which must not outdate the remaining steps.
+                currentScope()
+            case .restart(let sequence, let value):
+                try runPendingInLease()
+                try sequences.restart(sequence, at: value, in: currentScope().catalog)
             }
         }
-        if !pending.isEmpty { outcome.changes = try write(pending, of: nil).last?.rowsAffected }
+        if !pending.isEmpty { outcome.changes = try writeDefinitions(pending) }
         if !plan.steps.isEmpty { try checkMigrations() }
         for notice in plan.notices { send(notice: notice) }
         if plan.countsRows { outcome.tag = .counted("SELECT") }

@@ -136,8 +136,13 @@ extension PostgresSession {
     // MARK: Waiting
 
     private func lock(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
+        guard try acquire(claim, waits: waits) else { return false }
+        if claim.isTransactional, !transaction.locks.contains(claim) { transaction.locks.append(claim) }
+        return true
+    }
+
+    private func acquire(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
         let (locks, process) = (shared.locks, control.key.process)
-        transaction.holdsLocks = transaction.holdsLocks || claim.isTransactional
         if try locks.acquire(claim, by: process) { return true }
         guard waits else { return false }
         defer { locks.stopWaiting(process) }
@@ -158,6 +163,10 @@ extension PostgresSession {
             throw PostgresError(
                 "53400", "\(PostgresLimits.waitingStatements) statements are already sleeping or waiting for advisory locks")
         }
+        // The client has asked for this wait, and the lock's holder may be waiting for the writer.
+        let lease = writerWait == nil ? connection.lease : nil
+        lease?.setWaitingForClient(true)
+        defer { lease?.setWaitingForClient(false) }
         while let next = try attempt() {
             try context.checkInterrupt()
             if let allowed = writerWait, allowed <= .zero {

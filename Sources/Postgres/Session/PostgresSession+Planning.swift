@@ -9,7 +9,7 @@ import PatinaStore
 extension PostgresSession {
     /// The schema as this transaction sees it.
     var schema: SessionSchema { transaction.handle?.schema ?? sql.schema() }
-    private var schemaRevision: UInt64 { transaction.handle?.schema.revision ?? sql.schemaRevision }
+    var schemaRevision: UInt64 { transaction.handle?.schema.revision ?? sql.schemaRevision }
 
     /// - Parameter charge: is set to the memory that the parsed statements need.
     func statements(of text: String, declaredTypes: [PostgresType]?, _ charge: SessionCharge) throws -> [ClientStatement] {
@@ -62,7 +62,7 @@ extension PostgresSession {
     }
 
     /// The revision of the schema from which `currentScope` was last made.
-    private var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
+    var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
     var scopeMigrations: UInt64 { planner.scope?.migrations ?? 0 }
 
     var mayChangeSchema: Bool { !endpoint.isReadOnly && control.principal.rights?.changesSchema ?? true }
@@ -90,7 +90,20 @@ extension PostgresSession {
         case .sqlite(let text): statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision)
         case .empty, .definition: break
         }
+        statement.plan?.source = statement.body
         return statement.plan
+    }
+
+    /// Plans a statement again for the current schema. Its parameters keep the types to which their values were converted.
+    func replan(_ old: StatementPlan) throws -> StatementPlan {
+        guard let new = try plan(for: ClientStatement(old.source, declaredTypes: old.parameterTypes)),
+            new.parameterTypes == old.parameterTypes
+        else { throw StoreError.outdatedPlan }
+        if let error = new.planningError { throw error }
+        guard new.columns?.map(\.type) == old.columns?.map(\.type), new.columns?.map(\.name) === old.columns?.map(\.name) else {
+            throw PostgresError.changedResultType
+        }
+        return new
     }
 
     func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> StatementPlan {
@@ -98,7 +111,7 @@ extension PostgresSession {
         let scope = currentScope()
         let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
-        plan.migrations = scopeMigrations
+        (plan.migrations, plan.source) = (scopeMigrations, .query(node))
         return plan
     }
 
@@ -118,6 +131,7 @@ extension PostgresSession {
         let plan = StatementPlan(sql: statement.sql, tag: statement.tag, revision: revision, settingsEpoch: planner.settingsEpoch)
         plan.migrations = scopeMigrations
         plan.writes = statement.writes
+        if !plan.writes { plan.tables = statement.possibleTables }
         plan.parameterTypes = statement.parameterTypes(declared: declaredTypes, schema: schema.declared)
         guard let (query, parameters) = statement.resultQuery else { return plan }
         let described = try describeColumns(of: Statement(query, .positional(Array(repeating: .null, count: parameters))))

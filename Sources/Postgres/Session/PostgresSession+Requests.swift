@@ -1,6 +1,7 @@
 import PatinaCore
 import PatinaPostgresTypes
 import PatinaPostgresWire
+import PatinaStore
 
 /// The messages of the simple and the extended query protocol.
 extension PostgresSession {
@@ -46,16 +47,7 @@ extension PostgresSession {
             requestEnd = index == statements.count - 1 ? .here : .later
             try timed {
                 try enterTransaction(for: statement)
-                let plan = try plan(for: statement)
-                if let error = plan?.planningError { throw error }
-                guard plan?.parameterTypes.isEmpty ?? true else { throw PostgresError("42P02", "there is no parameter $1") }
-                let formats = fetchedPortal(of: statement)?.formats ?? .text
-                let portal = Portal(statement, plan: plan, parameters: [], columns: try columns(of: statement, plan), formats: formats)
-                // PostgreSQL describes the rows of a query before it runs, and those of anything else only after it has succeeded.
-                let isQuery = plan.map { !$0.writes && !$0.locksRows && $0.columns == portal.columns } ?? false
-                if isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
-                let outcome = try start(portal)
-                if !isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
+                let (portal, outcome) = try start(simple: statement)
                 let count = try sendRows(of: portal, limit: nil)
                 // The client must not see success if the commit fails.
                 if requestEnd == .here { try finishImplicitTransaction() }
@@ -64,6 +56,27 @@ extension PostgresSession {
             try connection.flushIfFull()
         }
         try sendReady()
+    }
+
+    /// Starts a statement of the simple protocol, and describes its rows.
+    private func start(simple statement: ClientStatement, attempt: Int = 1) throws -> (Portal, StatementOutcome) {
+        let plan = try plan(for: statement)
+        if let error = plan?.planningError { throw error }
+        guard plan?.parameterTypes.isEmpty ?? true else { throw PostgresError("42P02", "there is no parameter $1") }
+        let formats = fetchedPortal(of: statement)?.formats ?? .text
+        let portal = Portal(statement, plan: plan, parameters: [], columns: try columns(of: statement, plan), formats: formats)
+        // PostgreSQL describes the rows of a query before it runs, and those of anything else only after it has succeeded.
+        let isQuery = plan.map { !$0.writes && !$0.locksRows && $0.columns == portal.columns } ?? false
+        if isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
+        do {
+            let outcome = try start(portal, formats: formats)
+            if !isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
+            return (portal, outcome)
+        } catch let error as PostgresError where error == .changedResultType && attempt < PostgresLimits.planningAttempts {
+            // The columns may change as long as the client has not seen them.
+            guard !isQuery else { throw StoreError.outdatedPlan }
+            return try start(simple: statement, attempt: attempt + 1)
+        }
     }
 
     private func parse(_ text: String, as name: String, declaring oids: [UInt32]) throws {
@@ -89,7 +102,7 @@ extension PostgresSession {
         // Drivers keep hundreds of statements for each connection, and a parse tree is many times larger than its text and its plan.
         if !name.isEmpty, case .query = parsed.body, let plan {
             statement = ClientStatement(.text(text), declaredTypes: parsed.declaredTypes)
-            statement.plan = plan
+            (statement.plan, plan.source) = (plan, statement.body)
             try charge.set(text.utf8.count + plan.memoryBytes, for: "a statement")
         }
         guard prepared[name] == nil else { throw PostgresError("42P05", "prepared statement \"\(name)\" already exists") }
@@ -120,12 +133,7 @@ extension PostgresSession {
         let columns = try columns(of: query.statement, plan)
         guard columns?.map(\.type) == query.columns?.map(\.type), columns?.map(\.name) === query.columns?.map(\.name),
             plan.parameterTypes == query.parameterTypes
-        else {
-            var error = PostgresError("0A000", "cached plan must not change result type")
-            // Drivers prepare the statement again when they see this routine.
-            error.routine = "RevalidateCachedQuery"
-            throw error
-        }
+        else { throw PostgresError.changedResultType }
         prepared[name]?.plan = plan
         return plan
     }
@@ -199,7 +207,7 @@ extension PostgresSession {
         try enterTransaction(for: portal.statement)
         guard portal.outcome == nil || portal.columns != nil else { throw PostgresError("55000", "the portal has already been run") }
         requestEnd = .ifSyncFollows
-        let outcome = try portal.outcome ?? start(portal)
+        let outcome = try portal.outcome ?? start(portal, formats: portal.formats)
         let count = try sendRows(of: portal, limit: rowLimit)
         guard count != rowLimit else {
             try retainRows(of: portal)
@@ -213,28 +221,28 @@ extension PostgresSession {
         guard let columns = portal.columns, let rows = portal.outcome?.rows else { return 0 }
         var count = 0
         while count != limit {
-            // A write may already be committed, so it must not be reported as cancelled.
-            if portal.outcome?.changes == nil { try control.checkInterruption() }
+            if !rows.isEncoded { try control.checkInterruption() }
             let next = if let cursor = portal.cursor { try cursor.move(to: cursor.position + 1) } else { try rows.next() }
             guard let row = next else { break }
-            try write(row, of: columns, formats: portal.formats)
+            try write(row, of: columns, formats: portal.formats, isEncoded: rows.isEncoded)
             count += 1
         }
         return count
     }
 
-    private func write(_ row: [Value], of columns: [ResultColumn], formats: FormatCodes) throws {
+    private func write(_ row: [Value], of columns: [ResultColumn], formats: FormatCodes, isEncoded: Bool) throws {
         guard row.count >= columns.count else { throw PostgresError("XX000", "the result has fewer columns than were described") }
         let isLatin1 = output.isLatin1
         try output.row(columns: columns.count) { index in
-            try encode(row[index], as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1)
+            if isEncoded { return row[index].encodedField }
+            return try encode(row[index], as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1)
         }
         try connection.flushIfFull()
     }
 
     /// Accounts for a portal that keeps rows for later, and keeps the session from occupying many read connections.
     func retainRows(of portal: Portal) throws {
-        guard let rows = portal.outcome?.rows else { return }
+        guard let rows = portal.outcome?.rows, !rows.isEncoded else { return }
         let isCrowded = rows.isStreaming && portals.values.count { $0.outcome?.rows?.isStreaming == true } > PostgresLimits.streamingPortals
         try rows.retain(in: shared.memory, readsAhead: isCrowded)
         guard !isCrowded || !rows.isStreaming else {

@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaCore
+import PatinaPostgresCatalog
 import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaStore
@@ -40,34 +41,6 @@ extension PostgresSession {
         return connection.requests.lookahead == .sync
     }
 
-    /// A token that can change nothing must not be able to delay those that can.
-    var mayTakeWriter: Bool { control.principal.rights.map { $0.write != .named([]) || $0.changesSchema } ?? true }
-
-    func takeWriter() throws {
-        guard !transaction.holdsWriter else { return }
-        guard mayTakeWriter, transaction.handle == nil, !endpoint.isReadOnly else {
-            throw PostgresError("42501", "permission denied: the token \(control.request.user) may not write")
-        }
-        awaitIdentities()
-        shared.statistics.leases.add(1, ordering: .relaxed)
-        shared.statistics.openLeases.add(1, ordering: .relaxed)
-        // The next request to the lease fails with the reason, so its expiry needs no action here.
-        transaction.handle = sql.begin(.write(contention: endpoint.leaseTimeout)) { _ in }
-        transaction.holdsWriter = true
-    }
-
-    /// Makes all further statements see the same data.
-    func isolate() throws {
-        guard transaction.handle == nil else { return }
-        if transaction.isReadOnly || !mayTakeWriter { transaction.handle = sql.begin(.snapshot) { _ in } } else { try takeWriter() }
-    }
-
-    func releaseHandle() {
-        transaction.handle?.rollBack()
-        if transaction.holdsWriter { shared.statistics.openLeases.subtract(1, ordering: .relaxed) }
-        (transaction.handle, transaction.holdsWriter) = (nil, false)
-    }
-
     // MARK: Ending
 
     func finishImplicitTransaction() throws { if transaction.block == .implicit { try commit() } }
@@ -75,12 +48,13 @@ extension PostgresSession {
     private func commit() throws {
         do {
             for portal in portals.values where portal.isHeld && portal.number > transaction.lastPortal && transaction.handle != nil {
-                try portal.outcome?.rows?.retain(in: shared.memory, readsAhead: !transaction.holdsWriter)
+                try portal.outcome?.rows?.retain(
+                    in: shared.memory, readsAhead: !transaction.holdsWriter || transaction.earlierSnapshot != nil)
             }
             if transaction.holdsWriter, let lease = transaction.handle {
                 let outcome = try waitForWriter(binding: nil) {
                     (answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) in
-                    lease.commit(answer: answer)
+                    lease.commit(with: sequenceCommit, answer: answer)
                     return {}
                 }
                 for notice in outcome.results.flatMap(\.notices) { send(notice: PostgresError("00000", notice)) }
@@ -111,8 +85,15 @@ extension PostgresSession {
             replaceVariables(with: original)
         }
         if isCommitted, !transaction.effects.isEmpty { apply(transaction.effects) }
-        if transaction.holdsLocks { shared.locks.releaseAll(of: control.key.process, where: \.isTransactional) }
+        releaseLocks(after: 0)
+        sequences.discardChanges(after: 0)
         transaction = TransactionState()
+    }
+
+    private func releaseLocks(after count: Int) {
+        guard count < transaction.locks.count else { return }
+        shared.locks.releaseAll(of: control.key.process, where: Set(transaction.locks[count...]).contains)
+        transaction.locks.removeSubrange(count...)
     }
 
     /// The state after an error.
@@ -123,6 +104,7 @@ extension PostgresSession {
         if transaction.holdsWriter ? !transaction.savepoints.contains(where: \.isInLease) : transaction.savepoints.isEmpty {
             releaseHandle()
         }
+        releaseLocks(after: transaction.savepoints.last?.lockCount ?? 0)
     }
 
     // MARK: Statements
@@ -194,13 +176,12 @@ extension PostgresSession {
         guard transaction.savepoints.count < PostgresLimits.savepoints else {
             throw PostgresError("54000", "a transaction may have \(PostgresLimits.savepoints) savepoints", hint: "Release earlier ones.")
         }
-        // A later rollback to this savepoint must not give up the lease, because the transaction would then see newer data.
-        if transaction.isRepeatable { try isolate() }
         if transaction.holdsWriter { try runInLease([Statement("SAVEPOINT s\(transaction.savepoints.count)")]) }
         transaction.savepoints.append(
             .init(
                 name: name, isInLease: transaction.holdsWriter, variables: variables, isReadOnly: transaction.isReadOnly,
-                effectCount: transaction.effects.count, lastPortal: portalCount))
+                effectCount: transaction.effects.count, lastPortal: portalCount, lockCount: transaction.locks.count,
+                sequenceChangeCount: sequences.changeCount))
     }
 
     private func rollBack(to index: Int) throws {
@@ -214,6 +195,8 @@ extension PostgresSession {
             releaseHandle()
         }
         transaction.savepoints.removeSubrange((index + 1)...)
+        releaseLocks(after: savepoint.lockCount)
+        sequences.discardChanges(after: savepoint.sequenceChangeCount)
         portals = portals.filter { $0.value.number <= savepoint.lastPortal }
         if transaction.originalVariables != nil { replaceVariables(with: savepoint.variables) }
         for case .notify(let message) in transaction.effects[savepoint.effectCount...] { transaction.notified.remove(message) }

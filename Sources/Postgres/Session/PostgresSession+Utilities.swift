@@ -2,6 +2,7 @@ import PatinaCore
 import PatinaPostgresCatalog
 import PatinaPostgresSQL
 import PatinaPostgresTypes
+import PatinaPostgresWire
 import PatinaStore
 
 /// The statements that the session carries out itself, except for transaction control, cursors, COPY and notifications.
@@ -14,7 +15,7 @@ extension PostgresSession {
         case "VariableShowStmt": return try show(node)
         case "DiscardStmt": return try discard(node)
         case "PrepareStmt": return try prepare(entry)
-        case "ExecuteStmt": return try execute(entry)
+        case "ExecuteStmt": return try execute(entry, formats: portal.formats)
         case "DeallocateStmt": return try deallocate(node)
         case "DeclareCursorStmt": return try declareCursor(node, from: portal)
         case "FetchStmt": return try fetch(node)
@@ -137,7 +138,7 @@ extension PostgresSession {
         return .done("PREPARE")
     }
 
-    private func execute(_ entry: ParseTree.Entry) throws -> StatementOutcome {
+    private func execute(_ entry: ParseTree.Entry, formats: FormatCodes) throws -> StatementOutcome {
         let (name, arguments) = (entry.node.string("name") ?? "", entry.node.nodes("params"))
         let query = try preparedQuery(named: name)
         if case .utility = query.statement.body { throw PostgresError.unsupported("EXECUTE of a utility statement") }
@@ -147,7 +148,7 @@ extension PostgresSession {
                 "42601", "wrong number of parameters for prepared statement \"\(name)\"",
                 detail: "Expected \(query.parameterTypes.count) parameters but got \(arguments.count).")
         }
-        return try run(plan, arguments.isEmpty ? [] : try evaluate(arguments, of: entry.text, as: query.parameterTypes))
+        return try run(plan, arguments.isEmpty ? [] : try evaluate(arguments, of: entry.text, as: query.parameterTypes), formats: formats)
     }
 
     /// Evaluates the arguments of EXECUTE as the list of a SELECT, and assigns them to the parameters' types.
@@ -195,7 +196,6 @@ extension PostgresSession {
         if node.integer("mode") > rowExclusiveMode {
             try requireWritable("LOCK TABLE")
             try takeWriter()
-            try runInLease([Statement("SELECT 1")])
         }
         return .done("LOCK TABLE")
     }

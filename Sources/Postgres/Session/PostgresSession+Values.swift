@@ -30,3 +30,8 @@ extension PostgresSession {
         return true
     }
 }
+
+extension Value {
+    /// A field of `ResultRows` that are encoded.
+    var encodedField: [UInt8]? { if case .blob(let bytes) = self { bytes } else { nil } }
+}

@@ -26,6 +26,8 @@ final class PostgresSession: @unchecked Sendable {
     let context = FunctionContext(clock: wallClockMicroseconds)
     let sequences: SessionSequences
     var planner = SessionPlanner()
+    /// The committed catalogue with the tables that the token may not know.
+    var fullCatalog: (revision: UInt64, catalog: SchemaCatalog)?
     private(set) var variables: SessionVariables
     var transaction = TransactionState()
     var requestEnd = RequestEnd.later

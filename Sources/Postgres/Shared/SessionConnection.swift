@@ -1,4 +1,5 @@
 import Glibc
+import PatinaAccess
 import PatinaCore
 import PatinaIO
 import PatinaPostgresTypes
@@ -15,6 +16,8 @@ final class SessionConnection {
 
     @exclusivity(unchecked) var requests = RequestMachine()
     @exclusivity(unchecked) var output = BackendWriter()
+    /// The lease that pays for the time spent waiting for the socket.
+    var lease: (any SQLTransaction)?
     private let control: SessionControl
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: PostgresLimits.socketBytes, alignment: 1)
     private let inputCharge: SessionCharge
@@ -79,6 +82,8 @@ final class SessionConnection {
     }
 
     private func wait(for event: CInt, until deadline: Instant?) -> Wakeup {
+        lease?.setWaitingForClient(true)
+        defer { lease?.setWaitingForClient(false) }
         let milliseconds = deadline.map { CInt(clamping: max(0, ($0 - .now).nanoseconds / 1_000_000 + 1)) } ?? -1
         return withUnsafeTemporaryAllocation(of: pollfd.self, capacity: 2) { entries in
             entries[0] = pollfd(fd: control.socket.descriptor, events: Int16(event), revents: 0)

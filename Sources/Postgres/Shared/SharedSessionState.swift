@@ -13,6 +13,8 @@ final class SharedSessionState: Sendable {
     }
 
     let node: any SessionSQLProvider & Telemetry
+    /// For the server's own queries, which no token restricts.
+    var unrestricted: any SessionSQLAccess { node.sessionSQL(for: .anonymous) }
     let statistics: PostgresStatistics
     let memory: SessionMemory
     let logger: Logger

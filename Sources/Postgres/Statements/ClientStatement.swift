@@ -62,6 +62,12 @@ final class StatementPlan {
     let settingsEpoch: Int
     /// `SessionSchema.migrations` of the schema for which it was made.
     var migrations: UInt64 = 0
+    /// The statement from which it can be planned again.
+    var source = ClientStatement.Body.empty
+    /// The folded names of the tables that it uses. In SQLite's dialect, all of its words that could be such names.
+    var tables: [String] = []
+    /// Running it twice may have other effects than running it once, even if it only reads.
+    var isVolatile = false
     var sql: String
     /// Statements that run first, in the same transaction.
     var preceding: [String] = []
@@ -107,6 +113,7 @@ final class StatementPlan {
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
         if translated.restartsIdentity { restartedTables = translated.tables }
+        (tables, isVolatile) = (translated.tables.map(folded), !translated.volatileFunctions.isEmpty)
         if !translated.functions.isEmpty { binding = FunctionBinding(StatementFunctions(translated.functions, context)) }
     }
 

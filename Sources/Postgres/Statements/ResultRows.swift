@@ -76,6 +76,8 @@ final class ResultRows {
     private var charge: SessionCharge?
     /// Converts the stored values of a statement in SQLite's dialect.
     var convert: (([Value]) throws -> [Value])?
+    /// The rows belong to a write that has committed, so sending them must not fail. Each field is NULL, or a blob in the client's format.
+    var isEncoded = false
 
     init(_ rows: [[Value]], failure: (any Error)? = nil, then query: Suspended? = nil) {
         (self.rows, self.failure, self.query) = (rows, failure, query)

@@ -108,6 +108,13 @@ struct SQLiteStatement {
     private func keyword(_ keyword: String) -> Int? { texts.indices.first { depths[$0] == 0 && folded(texts[$0]) == keyword } }
 
     var parameterCount: Int { numbers.max() ?? 0 }
+    /// The folded words that stand where the name of a table can. SQLite also accepts a string there.
+    var possibleTables: [String] {
+        words.indices.filter { ["from", "join", "in", ",", "(", "."].contains(word($0 - 1)) }.map { index in
+            guard texts[index].utf8.first == UInt8(ascii: "'") else { return words[index] }
+            return folded(String(decoding: texts[index].utf8.dropFirst().dropLast(), as: UTF8.self).replacing("''", with: "'"))
+        }
+    }
     var changesSchema: Bool { ["create", "alter", "drop"].contains(word(verb)) }
     var writes: Bool { changesSchema || ["insert", "replace", "update", "delete"].contains(word(verb)) }
 

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaCore
 import PatinaPostgresWire
 
 /// What a session knows about its current transaction.
@@ -15,11 +16,13 @@ struct TransactionState {
     struct Savepoint {
         let name: String
         /// If false, nothing was written before it, so rolling back to it releases the writer.
-        let isInLease: Bool
+        var isInLease: Bool
         let variables: SessionVariables
         let isReadOnly: Bool
         let effectCount: Int
         let lastPortal: Int
+        let lockCount: Int
+        let sequenceChangeCount: Int
     }
 
     /// Something that happens at commit.
@@ -42,6 +45,10 @@ struct TransactionState {
     /// The lease on the writer or the snapshot, once the transaction needs one.
     var handle: (any SQLTransaction)?
     var holdsWriter = false
+    /// The `StatementPlan.tables` of the queries in its snapshot.
+    var readTables: BytewiseSet = []
+    /// The snapshot that the lease has replaced, if cursors still read from it.
+    var earlierSnapshot: (any SQLTransaction)?
     var savepoints: [Savepoint] = []
     var effects: [Effect] = []
     var effectBytes = 0
@@ -49,7 +56,8 @@ struct TransactionState {
     var notified: Set<ChannelMessage> = []
     /// The settings before the transaction first changed them.
     var originalVariables: SessionVariables?
-    var holdsLocks = false
+    /// Its transaction-level advisory locks, in the order in which it first took them.
+    var locks: [AdvisoryLocks.Claim] = []
     /// The number of the last portal from before the transaction.
     var lastPortal = 0
     var number: Int64?

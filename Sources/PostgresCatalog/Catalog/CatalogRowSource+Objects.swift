@@ -179,7 +179,7 @@ extension CatalogRowSource {
                 "sequenceowner": session.user, "data_type": type, "start_value": sequence.start, "min_value": 1, "max_value": maximum,
             ])
             rows.amend(["increment_by": sequence.increment, "cycle": false, "cache_size": 1])
-            rows.amend(["last_value": session.sequences?.allocator.last(sequence)])
+            rows.amend(["last_value": session.sequences?.last(sequence)])
         }
     }
 }

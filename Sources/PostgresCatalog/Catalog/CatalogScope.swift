@@ -109,7 +109,7 @@ package final class CatalogScope: RelationScope, Sendable {
 
     private static func relation(_ sequence: CatalogSequence) -> Relation {
         let source = Relation.Source.rows { context in
-            let last = try of(context).session.sequences?.allocator.last(sequence)
+            let last = try of(context).session.sequences?.last(sequence)
             return [[.integer(last ?? sequence.start), .integer(0), .boolean(last != nil)]]
         }
         return Relation(oid: sequence.oid, schema: "public", name: sequence.name, source: source, columns: sequenceColumns)

@@ -222,7 +222,7 @@ extension FunctionLibrary {
         }
         addCatalog("pg_sequence_last_value(regclass) int8 volatile") { scope, call in
             let (sequences, sequence) = try find(scope, call, changes: false)
-            return sequences.allocator.last(sequence)
+            return sequences.last(sequence)
         }
         addCatalog("lastval() int8 volatile") { scope, _ in try scope.session.sequences?.last() }
         addCatalog("pg_get_serial_sequence(text, text) text") { scope, call in

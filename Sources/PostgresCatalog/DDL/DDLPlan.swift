@@ -6,6 +6,8 @@ package enum DDLStep: Hashable, Sendable {
     case sqlite(String)
     /// A statement in PostgreSQL's dialect, to be translated against the schema that the earlier steps leave. Its rows are ignored.
     case postgres(String)
+    /// Restarts the counter of a sequence on this node.
+    case restart(sequence: String, at: Int64)
 }
 
 /// What a DDL statement does. The steps must succeed or fail together.

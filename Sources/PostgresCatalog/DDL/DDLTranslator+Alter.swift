@@ -158,7 +158,7 @@ extension DDLTranslator {
             // The column may still have the counter of an identity that was dropped.
             if let start = declared.annotations[.start].flatMap({ Int64($0) }), let name = declared.annotations[.sequence] {
                 alter(table.declared, column: column.name, actions)
-                restart(name, at: start)
+                plan.steps.append(.restart(sequence: name, at: start))
                 return declared
             }
         case "AT_SetIdentity", "AT_DropIdentity":
@@ -172,7 +172,7 @@ extension DDLTranslator {
             if let mode = options.first(where: { $0.string("defname") == "generated" }) {
                 annotate(.identity, number(in: mode) == 97 ? "a" : "d")
             }
-            restart(sequence, options)
+            try restart(sequence, options)
         default: return try changeType(of: column, in: table, to: action.child("def"))
         }
         if !actions.isEmpty { alter(table.declared, column: column.name, actions) }
@@ -242,13 +242,13 @@ extension DDLTranslator {
         }
     }
 
-    private mutating func restart(_ sequence: CatalogSequence, _ options: [ParseNode]) {
+    private mutating func restart(_ sequence: CatalogSequence, _ options: [ParseNode]) throws {
         guard let option = options.first(where: { $0.string("defname") == "restart" }) else { return }
-        restart(sequence.name, at: number(in: option) ?? sequence.start)
-    }
-
-    private mutating func restart(_ sequence: String, at value: Int64) {
-        plan.steps.append(.postgres("SELECT pg_catalog.setval(\(quotedText("public." + quoted(sequence))), \(value), false)"))
+        guard [sequence.storedTable, sequence.owner?.table].compactMap(\.self).contains(where: scope.session.mayWrite) else {
+            throw PostgresError("42501", "permission denied for sequence \(sequence.name)")
+        }
+        let start = options.first { $0.string("defname") == "start" }.flatMap { number(in: $0) } ?? sequence.start
+        plan.steps.append(.restart(sequence: sequence.name, at: number(in: option) ?? start))
     }
 
     mutating func alterSequence(_ node: ParseNode) throws {
@@ -260,7 +260,7 @@ extension DDLTranslator {
         // The sequence of a column always has the column's type, and always belongs to it.
         let changes = try standaloneOptions(options, width: sequence.width).filter { column == nil || ($0.0 != .type && $0.0 != .owner) }
         if !changes.isEmpty { alter(table, column: column, changes.map { $0.action($1) }) }
-        restart(sequence, options)
+        try restart(sequence, options)
     }
 
     /// The table, and for a serial or an identity the column, that has the annotations of a sequence.

@@ -232,6 +232,12 @@ extension DDLTranslator {
         let name = try newName(node.child("sequence"))
         guard try reserve(name, ifNotExists: node.flag("if_not_exists")) else { return }
         createObject(.sequence, name, annotations: try standaloneOptions(node.nodes("options"), width: .big).map { $0.clause($1) }.joined())
+        // Otherwise a sequence with an owner would continue after the column's highest value.
+        if let start = node.nodes("options").first(where: { $0.string("defname") == "start" }).flatMap({ number(in: $0) }),
+            scope.session.mayWrite(CatalogTable.Kind.sequence.prefix + name)
+        {
+            plan.steps.append(.restart(sequence: name, at: start))
+        }
     }
 
     mutating func createType(_ node: ParseNode) throws {

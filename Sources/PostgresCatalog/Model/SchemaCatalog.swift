@@ -117,7 +117,7 @@ package final class SchemaCatalog: Sendable {
         table.constraints.filter { $0.foreignKey.map { tablesByID[$0.parentTable] != nil } ?? true }
     }
 
-    fileprivate func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
+    func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
         guard !sequences.isEmpty else { return [] }
         let generation = allocator.generation
         guard probedGeneration.load(ordering: .relaxed) != generation else { return [] }
@@ -128,14 +128,6 @@ package final class SchemaCatalog: Sendable {
 }
 
 extension IdentityAllocator {
-    /// The queries to run, and to pass to `seed`, before a statement that may call `nextval`. Usually there are none.
-    package func probes(for catalog: SchemaCatalog) -> [IdentityProbe] { catalog.probes(from: self) }
-
     /// Whether a statement that may call `nextval` must wait.
     package func delays(statementsOf catalog: SchemaCatalog) -> Bool { !isUsable.load(ordering: .acquiring) && !catalog.sequences.isEmpty }
-
-    /// Carries out the RESTART IDENTITY of a TRUNCATE on this node.
-    package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) {
-        for sequence in catalog.sequences where sequence.owner.map({ tables.containsBytewise($0.table) }) ?? false { restart(sequence) }
-    }
 }

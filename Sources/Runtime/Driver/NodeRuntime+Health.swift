@@ -75,6 +75,7 @@ extension NodeDriver {
         let isWaitingNamed = !sample.symptoms.isEmpty || observation.deferredVersionsProblem != nil
         sample.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
         sample.symptoms += configuration.quarantine?.symptoms ?? []
+        if let blocked = running?.writer.blockage(at: now) { sample.symptoms.append(blocked) }
         sample.symptoms += monitor.symptoms(observation)
         sample.symptoms += Symptom.refusals(
             running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)

@@ -228,11 +228,12 @@ public final class NodeRuntime: Sendable {
     /// - Parameter key: an idempotency key. A transaction that is resent with the same key runs only once.
     /// - Returns: a function that interrupts the transaction if it has not committed yet.
     func transact(
-        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, plannedAt: UInt64? = nil, timeout: Duration?,
+        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
+        timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, by: bearer, plannedAt: plannedAt, timeout: timeout) { [self] result in
+        transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout) { [self] result in
             // A transaction that the shutdown rolled back is reported as `.closed`, so that the client retries on another node.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
@@ -240,10 +241,11 @@ public final class NodeRuntime: Sendable {
     }
 
     private func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, plannedAt: UInt64? = nil, timeout: Duration?,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, if conditions: WriteConditions? = nil,
+        timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
-        writer.transact(id, statements, key: key, by: bearer, plannedAt: plannedAt, timeout: timeout) { [self] result in
+        writer.transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout) { [self] result in
             transactionEnded(result) { writer.schemaWatch.hold($0, of: id, timeout: timeout, answer: answer) }
         }
     }

@@ -22,9 +22,10 @@ extension RuntimeSQLAccess: SessionSQLAccess {
     func schema() -> SessionSchema { node.writer.schemas.current.visible(to: bearer) }
 
     func transact(
-        _ statements: [Statement], plannedAt: UInt64, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+        _ statements: [Statement], if conditions: WriteConditions,
+        answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
-        node.transact(statements, by: bearer, plannedAt: plannedAt, timeout: nil, answer: answer)
+        node.transact(statements, by: bearer, if: conditions, timeout: nil, answer: answer)
     }
 
     func queryOnThisThread(_ statement: Statement, into sink: any RowSink, started: (@escaping @Sendable () -> Void) -> Void) {
@@ -38,13 +39,13 @@ extension RuntimeSQLAccess: SessionSQLAccess {
     func begin(_ kind: SQLTransactionKind, expired: @escaping @Sendable (StoreError) -> Void) -> any SQLTransaction {
         let mailbox = TransactionMailbox(schema: node.writer.schemas.current, by: bearer, expired: expired)
         switch kind {
-        case .snapshot: node.readers.snapshots.begin(mailbox, node.readers)
-        case .write(let contention):
+        case .snapshot: node.readers.snapshots.begin(mailbox, node.readers) { [schemas = node.writer.schemas] in schemas.current }
+        case .write(let terms):
             // A token that can write nothing must not be able to keep the writer waiting.
             if let rights = bearer?.rights, rights.write == .named([]), !rights.changesSchema {
                 mailbox.end(because: .forbidden("the token \(rights.name) may not write any table", sql: nil), isAnswered: true)
             } else {
-                WriteLease(mailbox: mailbox, writer: node.writer, contention: contention) { [node] in node.transactionEnded($0) }.submit()
+                WriteLease(mailbox: mailbox, writer: node.writer, terms: terms) { [node] in node.transactionEnded($0) }.submit()
             }
         }
         return mailbox

@@ -5,10 +5,12 @@ import PatinaStore
 
 /// The open read-only transactions. Each has a thread and a connection of its own, so that it cannot starve the reader pool.
 final class ReadSnapshots: Sendable {
+    /// Further ones wait. Each belongs to a session, so `api.pg.max_connections` bounds their number.
     static let limit = 16
 
     private struct State: Sendable {
         var open: [TransactionMailbox] = []
+        var waiting = Queue<TransactionMailbox>()
         var isStopped = false
     }
 
@@ -16,20 +18,36 @@ final class ReadSnapshots: Sendable {
 
     var isEmpty: Bool { state.withLock { $0.open.isEmpty } }
 
-    func begin(_ mailbox: TransactionMailbox, _ readers: ReaderPool) {
-        let refusal = state.withLock { state -> StoreError? in
-            if state.isStopped { return .closed }
-            guard state.open.count < Self.limit else {
-                return .busy(message: "\(Self.limit) read-only transactions already hold a snapshot; try again, or use READ COMMITTED")
-            }
-            state.open.append(mailbox)
-            return nil
+    /// - Parameter schema: returns the committed schema.
+    func begin(_ mailbox: TransactionMailbox, _ readers: ReaderPool, schema: @escaping @Sendable () -> SessionSchema) {
+        mailbox.setWithdrawal { [self, weak mailbox] in
+            let withdrawn = state.withLock { state in state.waiting.firstIndex { $0 === mailbox }.map { state.waiting.remove(at: $0) } }
+            withdrawn?.end(because: .interrupted, isAnswered: true)
         }
-        if let refusal { return mailbox.end(because: refusal, isAnswered: true) }
+        let isAccepted = state.withLock { state in
+            if !state.isStopped { state.waiting.append(mailbox) }
+            return !state.isStopped
+        }
+        guard isAccepted else { return mailbox.end(because: .closed, isAnswered: true) }
+        guard let first = admit(after: nil) else { return }
         startThread(named: "patina-session") { [self] in
-            var session = ReadSnapshot(mailbox: mailbox)
-            session.run(readers)
-            state.withLock { $0.open.removeAll { $0 === mailbox } }
+            var next: TransactionMailbox? = first
+            while let mailbox = next {
+                mailbox.setWithdrawal(nil)
+                var session = ReadSnapshot(mailbox: mailbox)
+                session.run(readers, schema: schema)
+                next = admit(after: mailbox)
+            }
+        }
+    }
+
+    /// Returns the transaction that has waited longest, if there is room for it.
+    private func admit(after ended: TransactionMailbox?) -> TransactionMailbox? {
+        state.withLock { state in
+            state.open.removeAll { $0 === ended }
+            guard state.open.count < Self.limit, let next = state.waiting.popFirst() else { return nil }
+            state.open.append(next)
+            return next
         }
     }
 
@@ -38,7 +56,8 @@ final class ReadSnapshots: Sendable {
     func endAll(because reason: StoreError) -> Int {
         let open = state.withLock { state in
             if reason == .closed { state.isStopped = true }
-            return state.open
+            defer { state.waiting.removeAll() }
+            return state.open + state.waiting
         }
         for mailbox in open {
             mailbox.end(because: reason, isAnswered: false)
@@ -56,11 +75,13 @@ private struct ReadSnapshot {
 
     init(mailbox: TransactionMailbox) { self.mailbox = mailbox }
 
-    mutating func run(_ readers: ReaderPool) {
+    mutating func run(_ readers: ReaderPool, schema: () -> SessionSchema) {
         do throws(StoreError) {
             let connection = try ReaderConnection(readers.source, watchdog: readers.watchdog)
             defer { connection.close(readers.watchdog) }
+            mailbox.publish(readers.source.activity?.counts)
             let snapshot = try connection.reader.holdSnapshot()
+            mailbox.publish(schema())
             defer {
                 for query in suspended { finish(query, mailbox.abortion ?? .interrupted) }
                 withExtendedLifetime(snapshot) {}
@@ -74,7 +95,7 @@ private struct ReadSnapshot {
     private mutating func serve(_ connection: ReaderConnection) throws(StoreError) {
         while let request = try mailbox.next(until: .now + TransactionMailbox.idleLimit, entering: connection.gate) {
             switch request {
-            case .run(let statements, let timeout, let answer):
+            case .run(let statements, let timeout, _, let answer):
                 let result = Result { () throws(StoreError) in
                     try statements.map { statement throws(StoreError) in try collect(statement, timeout, connection) }
                 }
@@ -88,7 +109,7 @@ private struct ReadSnapshot {
                 if let index { suspended.remove(at: index) }
                 if index != nil, !isCancelled { advance(query) } else { mailbox.finishRequest() }
                 if index != nil, isCancelled { finish(query, .interrupted) }
-            case .commit(let answer):
+            case .commit(_, let answer):
                 mailbox.end(because: .closed, isAnswered: true)
                 return answer(.success(TransactionOutcome(results: [], version: nil, timestamp: HybridTimestamp(ntp64: 0), chunks: [])))
             }

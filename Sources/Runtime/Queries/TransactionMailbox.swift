@@ -12,18 +12,18 @@ final class TransactionMailbox: SQLTransaction {
     static let idleError = StoreError.timedOut("the transaction was rolled back, because it was idle for \(idleLimit)")
 
     enum Request: Sendable {
-        case run([Statement], timeout: Duration?, answer: @Sendable (Result<[StatementResult], StoreError>) -> Void)
+        case run([Statement], timeout: Duration?, isRestricted: Bool, answer: @Sendable (Result<[StatementResult], StoreError>) -> Void)
         case query(RunningQuery)
         /// The sink of a suspended query wants more rows, or the query was cancelled.
         case resume(RunningQuery, isCancelled: Bool)
-        case commit(answer: @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
+        case commit((any CommitParticipant)?, answer: @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
 
         func fail(_ error: StoreError) {
             switch self {
-            case .run(_, _, let answer): answer(.failure(error))
+            case .run(_, _, _, let answer): answer(.failure(error))
             case .query(let query): query.sink.close(error)
             case .resume: break
-            case .commit(let answer): answer(.failure(error))
+            case .commit(_, let answer): answer(.failure(error))
             }
         }
     }
@@ -33,8 +33,11 @@ final class TransactionMailbox: SQLTransaction {
         var schema: SessionSchema
         var abortion: StoreError?
         var isRollingBack = false
-        var isPreparing = false
-        /// Removes the transaction from the writer's queue; nil once it has started.
+        var changeCounts: ChangeCounts?
+        /// The time spent waiting for the client that `takeClientWait` has not returned yet, and the start of the current wait.
+        var clientWait = Duration.zero
+        var waitingSince: Instant?
+        /// Removes the transaction from the queue in which it waits; nil once it has started.
         var withdraw: (@Sendable () -> Void)?
         var running: (job: JobID, gate: InterruptGate)?
     }
@@ -53,9 +56,14 @@ final class TransactionMailbox: SQLTransaction {
 
     var schema: SessionSchema { state.withLock { $0.schema }.visible(to: bearer) }
     var abortion: StoreError? { state.withLock { $0.abortion } }
+    var changeCounts: ChangeCounts? { state.withLock { $0.changeCounts } }
 
     func run(_ statements: [Statement], timeout: Duration?, answer: @escaping @Sendable (Result<[StatementResult], StoreError>) -> Void) {
-        post(.run(statements, timeout: timeout, answer: answer))
+        post(.run(statements, timeout: timeout, isRestricted: true, answer: answer))
+    }
+
+    func runUnrestricted(_ query: Statement, answer: @escaping @Sendable (Result<[StatementResult], StoreError>) -> Void) {
+        post(.run([query], timeout: nil, isRestricted: false, answer: answer))
     }
 
     func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void {
@@ -74,7 +82,13 @@ final class TransactionMailbox: SQLTransaction {
         }
     }
 
-    func setPreparing(_ isPreparing: Bool) { state.withLock { $0.isPreparing = isPreparing } }
+    func setWaitingForClient(_ isWaiting: Bool) {
+        state.withLock { state in
+            let now = Instant.now
+            if let since = state.waitingSince { state.clientWait += now - since }
+            state.waitingSince = isWaiting ? now : nil
+        }
+    }
 
     func interrupt() {
         let (withdraw, waiting) = state.withLock { state -> ((@Sendable () -> Void)?, Request?) in
@@ -86,7 +100,9 @@ final class TransactionMailbox: SQLTransaction {
         waiting?.fail(.interrupted)
     }
 
-    func commit(answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) { post(.commit(answer: answer)) }
+    func commit(with participant: (any CommitParticipant)?, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) {
+        post(.commit(participant, answer: answer))
+    }
 
     func rollBack() {
         state.withLockSignalling { $0.isRollingBack = true }
@@ -108,11 +124,20 @@ final class TransactionMailbox: SQLTransaction {
 
     // MARK: For the transaction's thread
 
-    var isPreparing: Bool { state.withLock { $0.isPreparing } }
+    /// The time spent waiting for the client since the previous call.
+    func takeClientWait() -> Duration {
+        state.withLock { state in
+            let now = Instant.now
+            defer { (state.clientWait, state.waitingSince) = (.zero, state.waitingSince.map { _ in now }) }
+            return state.clientWait + (now - (state.waitingSince ?? now))
+        }
+    }
 
     func setWithdrawal(_ withdraw: (@Sendable () -> Void)?) { state.withLock { $0.withdraw = withdraw } }
 
     func publish(_ schema: SessionSchema) { state.withLock { $0.schema = schema } }
+
+    func publish(_ counts: ChangeCounts?) { state.withLock { $0.changeCounts = counts } }
 
     /// Waits for the next request, and enters `gate` for it. Returns nil at the deadline.
     ///

@@ -28,11 +28,11 @@ struct LeaseBudget {
 
     /// - Parameters:
     ///   - isUrgent: the waiting jobs include a write or a merge.
-    ///   - isIdle: false while the session prepares a request from input that has already arrived.
-    mutating func waited(until end: Instant, isWanted: Bool, isUrgent: Bool = true, isIdle: Bool = true, hasRequest: Bool) {
-        if isWanted { total += end - now }
-        if isWanted, isIdle { idle += end - now }
-        if isWanted, isIdle, isUrgent { urgentIdle += end - now }
+    ///   - clientWait: the part of the time that the session spent waiting for its client; nil for all of it.
+    mutating func waited(until end: Instant, isWanted: Bool, isUrgent: Bool = true, clientWait: Duration? = nil, hasRequest: Bool) {
+        let clientWait = clientWait ?? end - now
+        if isWanted { (total, idle) = (total + (end - now), idle + clientWait) }
+        if isWanted, isUrgent { urgentIdle += clientWait }
         now = end
         if hasRequest { lastRequest = end }
     }
@@ -46,19 +46,15 @@ struct LeaseBudget {
     var excess: StoreError? {
         if urgentIdle > contention {
             return .timedOut(
-                "the transaction was rolled back, because other writes waited \(contention) for it while it was idle "
-                    + "(api.pg.lease_timeout); retry it, and do slow work before its first write")
+                "the transaction was rolled back, because other writes waited \(contention) in total for its client "
+                    + "(api.pg.lease_timeout); do slow work before its first write, or send its statements together")
         }
         if case let limit = max(contention, Self.housekeepingWait), idle > limit {
             return .timedOut(
                 "the transaction was rolled back, because the agent's own work waited \(limit) for it while it was idle; retry it, or "
                     + "raise api.pg.lease_timeout")
         }
-        if let wholeTurn, total > wholeTurn {
-            return .timedOut(
-                "the transaction took more than \(wholeTurn) while other writes were waiting (perf.sql_tx_timeout); split it into "
-                    + "smaller transactions")
-        }
+        if let wholeTurn, total > wholeTurn { return .exceeded(turn: wholeTurn) }
         return now - lastRequest > TransactionMailbox.idleLimit ? TransactionMailbox.idleError : nil
     }
 }

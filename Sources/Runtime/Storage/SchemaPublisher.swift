@@ -30,6 +30,11 @@ final class SchemaPublisher: Sendable {
         if isStarted.load(ordering: .relaxed) { try? update(store) }
     }
 
+    /// The revision of the schema that the store has now; nil if that one is not published.
+    func revision(of store: Store) -> UInt64? {
+        state.withLock { [source = store.schemaRevision] in $0.source == source ? $0.schema.revision : nil }
+    }
+
     private func update(_ store: Store) throws(StoreError) {
         let source = store.schemaRevision
         guard source != state.withLock({ $0.source }) else { return }
@@ -39,7 +44,7 @@ final class SchemaPublisher: Sendable {
 
     /// The store's schema, with the changes of its open transaction. It has the revision of `previous` if nothing differs.
     func read(_ store: Store, after previous: SessionSchema) throws(StoreError) -> SessionSchema {
-        let (declared, isShared) = (try store.schemaInCreationOrder(), store.isSchemaShared)
+        let (declared, isShared) = (try store.schemaInCreationOrder(), store.acceptsDDL)
         if previous.revision != 0, declared == previous.declared, isShared == previous.isShared,
             store.migrations.count == previous.migrations
         {

@@ -13,7 +13,7 @@ struct WriteLease: Sendable {
 
     let mailbox: TransactionMailbox
     let writer: WriterThread
-    let contention: Duration
+    let terms: LeaseTerms
     /// Called on the writer's thread, after the client has its answer.
     let finished: @Sendable (Result<TransactionOutcome, StoreError>) -> Void
 
@@ -21,7 +21,7 @@ struct WriteLease: Sendable {
         let id = JobID.next()
         mailbox.setWithdrawal { [writer] in writer.cancel(id) }
         var job = WriterJob(id: id, timeout: nil, work: .alone(hold)) { [mailbox] in mailbox.end(because: $0, isAnswered: false) }
-        (job.isLease, job.plannedAt) = (true, mailbox.schema.migrations)
+        job.leaseHolder = terms.holder
         writer.submit(job, to: .local)
     }
 
@@ -30,17 +30,23 @@ struct WriteLease: Sendable {
         // Each request enters the gate itself, so that an interrupted query does not affect the next one.
         writer.gate.leave()
         var last: TransactionMailbox.Request?
+        var prepared: (any CommitParticipant)?
         let result = Result { () throws(StoreError) in
             try store.transactInteractively(by: mailbox.bearer) { transaction throws(StoreError) in
+                if let (tables, counts) = terms.reads, try transaction.mayHaveChanged(tables, since: counts) { throw .serializationFailure }
                 try serve(transaction, store, &last)
+                guard case .commit(let participant?, _) = last else { return }
+                try participant.prepare()
+                prepared = participant
             }
         }
+        prepared?.finish(isCommitted: (try? result.get()) != nil)
         writer.schemas.publish(store)
         switch result {
         case .success:
             writer.state.withLock { ($0.commits, $0.committedTransactions) = ($0.commits + 1, $0.committedTransactions + 1) }
             mailbox.end(because: .closed, isAnswered: true)
-            if case .commit(let answer) = last { writer.schemaWatch.hold(result, of: .next(), timeout: nil, answer: answer) }
+            if case .commit(_, let answer) = last { writer.schemaWatch.hold(result, of: .next(), timeout: nil, answer: answer) }
         case .failure(let error):
             mailbox.end(because: error, isAnswered: last != nil)
             last?.fail(error)
@@ -56,25 +62,30 @@ struct WriteLease: Sendable {
     private func serve(_ transaction: InteractiveTransaction, _ store: Store, _ last: inout TransactionMailbox.Request?) throws(StoreError)
     {
         var (schema, revision) = (writer.schemas.current, store.schemaRevision)
+        if writer.schemas.revision(of: store) == nil { schema = try writer.schemas.read(store, after: schema) }
         mailbox.publish(schema)
-        var budget = LeaseBudget(contention: contention, turn: writer.bounds.turn, now: .now)
+        var budget = LeaseBudget(contention: terms.contention, turn: writer.bounds.turn, now: .now)
         while true {
             let request = try mailbox.next(until: .now + Self.checkInterval, entering: writer.gate, turn: budget.turn)
             let (isWanted, hasWrites, isEnding) = writer.state.withLock { (!$0.queue.isEmpty, $0.queue.hasWrites, $0.isEnding) }
             budget.waited(
                 until: .now, isWanted: isWanted || isEnding || transaction.delaysSubscribers, isUrgent: hasWrites || isEnding,
-                isIdle: isEnding || !mailbox.isPreparing,
-                hasRequest: request != nil)
+                clientWait: isEnding ? nil : mailbox.takeClientWait(), hasRequest: request != nil)
             last = request
             if case .commit = request { return }
             if let excess = budget.excess {
                 mailbox.finishRequest()
+                if isWanted, !isEnding { writer.logEviction(because: excess) }
                 throw isEnding ? .closed : excess
             }
             guard let request else { continue }
             let result = run(request, transaction)
             mailbox.finishRequest()
             budget.ran(until: .now, isWanted: writer.state.withLock { !$0.queue.isEmpty })
+            if case .failure(.interrupted) = result, let excess = budget.excess {
+                writer.logEviction(because: excess)
+                throw excess
+            }
             if case .failure(let error) = result, !transaction.isOpen { throw error }
             if store.schemaRevision != revision {
                 (schema, revision) = (try writer.schemas.read(store, after: schema), store.schemaRevision)
@@ -87,19 +98,22 @@ struct WriteLease: Sendable {
 
     private func run(_ request: TransactionMailbox.Request, _ transaction: InteractiveTransaction) -> Result<[StatementResult], StoreError>
     {
-        let (statements, timeout): ([Statement], Duration?)
+        func run(_ statements: [Statement], _ timeout: Duration?) -> Result<[StatementResult], StoreError> {
+            var texts = statements.makeIterator()
+            return Result { () throws(StoreError) in try transaction.run(statements) { writer.gate.allow(timeout, for: texts.next()?.sql) }
+            }
+        }
         switch request {
-        case .run(let all, let limit, _): (statements, timeout) = (all, limit)
-        case .query(let query): (statements, timeout) = ([query.statement], query.timeout)
+        case .run(let statements, let timeout, let isRestricted, _):
+            return isRestricted ? run(statements, timeout) : transaction.unrestricted { run(statements, timeout) }
+        case .query(let query): return run([query.statement], query.timeout)
         case .resume, .commit: return .success([])
         }
-        var texts = statements.makeIterator()
-        return Result { () throws(StoreError) in try transaction.run(statements) { writer.gate.allow(timeout, for: texts.next()?.sql) } }
     }
 
     private func answer(_ request: TransactionMailbox.Request, _ result: Result<[StatementResult], StoreError>) {
         switch (request, result) {
-        case (.run(_, _, let answer), _): answer(result)
+        case (.run(_, _, _, let answer), _): answer(result)
         case (.query(let query), .success(let results)):
             let returned = results.first?.rows
             query.sink.open(columns: returned?.columns ?? [])

@@ -1,3 +1,5 @@
+import PatinaAccess
+import PatinaIO
 import PatinaProtocol
 import PatinaStore
 
@@ -18,14 +20,21 @@ struct WriterJob: Sendable {
     let abandon: @Sendable (StoreError) -> Void
     /// The principal of a transaction; nil allows everything.
     var bearer: Bearer?
-    /// The job waits for a client (`WriteLease`).
-    var isLease = false
+    /// `LeaseTerms.holder`, if the job is a `WriteLease`.
+    var leaseHolder: String?
     /// The job stores data from a peer.
     var isMerge = false
-    /// `SessionSchema.migrations` at the time at which a session planned the job's statements.
-    var plannedAt: UInt64?
+    /// Set for the transaction of a session.
+    var conditions: WriteConditions?
+    let createdAt = Instant.coarseNow
     /// Set once a migration has made the job wait: when it stops retrying, and its last delay.
     var retry: (until: Instant, delay: Duration)?
+
+    var isLease: Bool { leaseHolder != nil }
+    /// Who submitted the job, for reports; nil unless it is a local transaction.
+    var client: String? { leaseHolder ?? (!isTransaction ? nil : conditions == nil ? "an API client" : "a PostgreSQL session") }
+
+    func isPlanned(for revision: @autoclosure () -> UInt64?) -> Bool { conditions.map { $0.revision == revision() } ?? true }
 
     var isTransaction: Bool {
         switch work {
@@ -36,6 +45,8 @@ struct WriterJob: Sendable {
 }
 
 /// The writer's priority queue, with three lanes: administration first, then local transactions, then the node's store tasks.
+///
+/// A lease may take long, so all other jobs that wait at its end run before the next lease. They therefore wait for at most one.
 ///
 /// It is a plain value, so that its order and limits can be tested without threads.
 struct WriterQueue: Sendable {
@@ -50,6 +61,10 @@ struct WriterQueue: Sendable {
     /// A store task that yielded. It runs before the rest of its lane.
     private var returned: WriterJob?
     private var streak = 0
+    private var isAfterLease = false
+    /// The store tasks that must finish before the next lease starts, and whether the running one is such a task.
+    private var overdueOperations = 0
+    private var isOperationOverdue = false
     /// Local jobs that wait for a migration, with the time of their next attempt. They do not count as waiting either.
     private var parked: [(job: WriterJob, due: Instant)] = []
 
@@ -63,6 +78,12 @@ struct WriterQueue: Sendable {
     var isEmpty: Bool { !hasCallers && !hasOperations }
     /// A client or an operator is waiting for a result.
     var hasCallers: Bool { !control.isEmpty || !local.isEmpty }
+    /// The running store task should yield.
+    var preemptsOperation: Bool { isOperationOverdue && local.first?.isLease == true ? !control.isEmpty : hasCallers }
+    /// When the write or merge that has waited longest was submitted.
+    var oldestWrite: Instant? {
+        [local.lazy.map(\.createdAt).min(), returned?.createdAt, operations.first(where: \.isMerge)?.createdAt].compactMap(\.self).min()
+    }
     /// A client's write or a merge waits, and not only administration or housekeeping.
     var hasWrites: Bool { !local.isEmpty || returned != nil || operations.contains(where: \.isMerge) }
     private var hasOperations: Bool { returned != nil || !operations.isEmpty }
@@ -118,27 +139,40 @@ struct WriterQueue: Sendable {
     }
 
     /// Requeues a store task that yielded before it was done.
-    mutating func putBack(_ operation: WriterJob) { returned = operation }
+    mutating func putBack(_ operation: WriterJob) {
+        returned = operation
+        if isOperationOverdue { overdueOperations += 1 }
+    }
 
     mutating func next() -> WriterJob? {
         if let job = control.popFirst() { return job }
-        if streak >= bounds.localStreak || local.isEmpty, let job = returned ?? operations.popFirst() {
-            returned = nil
-            streak = 0
+        if isAfterLease { postponeLeases() }
+        let isDue = streak >= bounds.localStreak || local.first.map { $0.isLease && overdueOperations > 0 } ?? true
+        if isDue, let job = returned ?? operations.popFirst() {
+            (returned, streak, isOperationOverdue) = (nil, 0, overdueOperations > 0)
+            if isOperationOverdue { overdueOperations -= 1 }
             return job
         }
         guard let job = local.popFirst() else { return nil }
-        // A lease may take long, so a merge comes after each one.
+        isAfterLease = job.isLease
         streak = job.isLease ? bounds.localStreak : hasOperations ? streak + 1 : 0
         return job
+    }
+
+    private mutating func postponeLeases() {
+        (isAfterLease, overdueOperations) = (false, operations.count + (returned == nil ? 0 : 1))
+        guard local.contains(where: { !$0.isLease }) else { return }
+        let jobs = local.filter { !$0.isLease } + local.filter(\.isLease)
+        local.removeAll()
+        for job in jobs { local.append(job) }
     }
 
     /// The next local transaction for a group that has started, unless a control job waits. Each transaction of a group counts towards
     /// `localStreak`.
     ///
-    /// - Parameter migrations: a transaction that was planned before the last of them cannot join.
-    mutating func nextOfGroup(migrations: UInt64 = 0) -> WriterJob? {
-        guard control.isEmpty, let next = local.first, next.isTransaction, next.plannedAt ?? migrations == migrations else { return nil }
+    /// - Parameter revision: that of the schema. A transaction that was planned for another one cannot join.
+    mutating func nextOfGroup(revision: UInt64? = nil) -> WriterJob? {
+        guard control.isEmpty, let next = local.first, next.isTransaction, next.isPlanned(for: revision) else { return nil }
         local.popFirst()
         streak = hasOperations ? streak + 1 : 0
         return next

@@ -15,7 +15,7 @@ extension WriterThread {
         WriterJob(
             id: .next(), timeout: nil,
             work: .alone { [self] store in
-                store.courtesy.isAwaited = { [state] in state.withLock { $0.queue.hasCallers } }
+                store.courtesy.isAwaited = { [state] in state.withLock { $0.queue.preemptsOperation } }
                 let result = store.execute(task)
                 store.courtesy.isAwaited = nil
                 if case .failed = result, case .apply(let chunks, _) = task { recordObservers.mergeFailed(chunks, store) }

@@ -50,7 +50,7 @@ extension WriterThread {
         if let job = state.queue.next() {
             // Under the lock, so that `cancel` finds a job either in the queue or behind the gate.
             enter(job)
-            state.isBusy = true
+            (state.isBusy, state.holder) = (true, job.client)
             return .done(.job(job))
         }
         let retry = state.queue.nextRetry

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaHost
 import PatinaIO
 import PatinaProtocol
@@ -10,6 +11,8 @@ final class WriterThread: Sendable {
         var phase = Phase.running
         var isEnding: Bool { phase != .running }
         var isBusy = false
+        /// The client whose job is running; nil for the agent's own work.
+        var holder: String?
         /// The running transaction is part of a group commit, so others wait for it.
         var isShared = false
         /// The jobs that were cancelled during the current turn, which must not be retried.
@@ -202,7 +205,7 @@ final class WriterThread: Sendable {
 
     private func run(_ job: WriterJob, _ store: Store) {
         switch job.work {
-        case _ where job.plannedAt ?? store.migrations.count != store.migrations.count:
+        case _ where !job.isPlanned(for: schemas.revision(of: store)):
             job.abandon(.outdatedPlan)
         case .alone(let run):
             // An interactive transaction cannot be run again, and it is not known which tables it will write.
@@ -257,32 +260,22 @@ final class WriterThread: Sendable {
         answered?()
     }
 
-    /// Explains an interrupt that was caused by the transaction blocking others, to the client and in the log.
-    private func explained(_ error: StoreError, _ id: JobID) -> StoreError {
-        guard error == .interrupted, let turn = bounds.turn, gate.hasEvicted(id) else { return error }
-        let (waiting, logger) = state.withLock { ($0.queue.localCount, $0.maintenance?.logger) }
-        logger?.warning(
-            "cancelled a transaction because it blocked other writes",
-            metadata: ["after": "\(turn)", "transactions that wait": "\(waiting)"])
-        return .timedOut(
-            "the transaction took more than \(turn) while other writes were waiting (perf.sql_tx_timeout); split it into "
-                + "smaller transactions")
-    }
-
     /// A transaction can be interrupted while it runs, but not during the shared commit.
     private func shared(_ job: WriterJob, _ statements: [Statement], _ key: RequestKey?) -> SharedTransaction {
         var texts = statements.makeIterator()
-        return SharedTransaction(
+        var transaction = SharedTransaction(
             statements, key: key, by: job.bearer,
             willBegin: { [self] in
                 enter(job)
                 texts = statements.makeIterator()
             }, willRun: { [gate] in gate.allow(job.timeout, for: texts.next()?.sql) }, didEnd: { [gate] in gate.leave() })
+        transaction.accept = job.conditions?.accept
+        return transaction
     }
 
     private func nextOfGroup(in store: Store) -> WriterJob? {
-        state.withLock { [migrations = store.migrations.count] state in
-            guard state.phase != .stopping, let job = state.queue.nextOfGroup(migrations: migrations) else { return nil }
+        state.withLock { [revision = schemas.revision(of: store)] state in
+            guard state.phase != .stopping, let job = state.queue.nextOfGroup(revision: revision) else { return nil }
             // Under the lock, as in `nextTurn`.
             enter(job)
             state.isShared = true
@@ -292,7 +285,7 @@ final class WriterThread: Sendable {
 
     private func finishJob() {
         let isDrained = state.withLock { state in
-            (state.isBusy, state.isShared) = (false, false)
+            (state.isBusy, state.isShared, state.holder) = (false, false, nil)
             if !state.cancelled.isEmpty { state.cancelled = [] }
             return state.phase != .running && state.queue.localCount == 0
         }
@@ -314,7 +307,7 @@ final class WriterThread: Sendable {
     ///   - timeout: the limit for each statement, and for encoding the changes as a version. The commit has no limit.
     ///   - answer: called once, on the writer thread in commit order, or immediately if the transaction is refused.
     func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, plannedAt: UInt64? = nil,
+        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
         timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
@@ -324,7 +317,7 @@ final class WriterThread: Sendable {
             answer(result)
         }
         var job = WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer)
-        job.plannedAt = plannedAt
+        job.conditions = conditions
         submit(job, to: .local)
     }
 

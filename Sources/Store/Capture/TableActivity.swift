@@ -1,6 +1,15 @@
 import PatinaCore
 import Synchronization
 
+/// Counters that show whether a table has changed. They grow after a commit, so a snapshot that begins later has all that they count.
+package struct ChangeCounts: Sendable {
+    let commits: UInt64
+    /// Grows with each change that `rows` does not count, such as one of the schema.
+    let epoch: UInt64
+    /// `TableActivity.Sums.changes` of each replicated table.
+    let rows: BytewiseDictionary<UInt64>
+}
+
 /// Write statistics for each replicated table since the store was opened. Any thread can read them without waiting for a transaction.
 package final class TableActivity: Sendable {
     /// The counters of one table.
@@ -33,6 +42,17 @@ package final class TableActivity: Sendable {
 
     /// The statistics of each table, in the order of the catalog.
     let entries = Mutex<[Entry]>([])
+    fileprivate let commits = Atomic<UInt64>(0)
+    private let epoch = Atomic<UInt64>(0)
+
+    package var counts: ChangeCounts {
+        ChangeCounts(
+            commits: commits.load(ordering: .acquiring), epoch: epoch.load(ordering: .acquiring),
+            rows: BytewiseDictionary(entries.withLock { $0.map { ($0.name, $0.sums.changes) } }))
+    }
+
+    /// Records that any table may have changed.
+    func advanceEpoch() { epoch.add(1, ordering: .releasing) }
 
     /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.
     package func tables(now: Int64) -> [Entry] {
@@ -67,6 +87,8 @@ final class WriteTally {
     /// The origin of the current version.
     @exclusivity(unchecked) private var writer: (site: Int, written: Int64) = (-1, 0)
     private var catalogs = 0
+    /// The next commit may change rows that were not counted.
+    @exclusivity(unchecked) var isIncomplete = false
 
     /// Discards the uncommitted counts.
     @inline(__always)
@@ -121,6 +143,9 @@ final class WriteTally {
 
     /// Publishes the counts after a commit.
     func commit(_ sites: SiteTable) {
+        activity.commits.add(1, ordering: .releasing)
+        if isIncomplete { activity.advanceEpoch() }
+        isIncomplete = false
         guard current.place >= 0 else { return }
         activity.entries.withLock { entries in
             Self.add(current, to: &entries, sites)
@@ -153,6 +178,7 @@ final class WriteTally {
         // The tables' positions have changed.
         clear()
         catalogs += 1
+        if areReplaced { activity.advanceEpoch() }
         let (descriptions, number) = (catalog.tables.map(\.description), catalogs)
         activity.entries.withLock { entries in
             let known = BytewiseDictionary(entries.map { ($0.name, $0) })

@@ -108,6 +108,7 @@ struct HeldValueRetrier {
         if let (rowid, values, clock) = try row(of: key, in: table) {
             current = held.filter { $0.isCurrent(in: clock) }
             if current.contains(where: { !onlyWaiting || $0.reason != nil }) {
+                replica.tally?.isIncomplete = true
                 let written = try RowValues(clocks: clocks, table: table, rowid: rowid, key: values).written(clock, held: current)
                 try RowSettlement(clocks: clocks, table: table, rowid: rowid, key: values, packedKey: key)
                     .settle(clock, written: written, held: current)

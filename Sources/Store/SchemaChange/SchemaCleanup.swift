@@ -153,6 +153,7 @@ struct SchemaCleanup {
             merger.times = TombstoneWindow.Times(wall: replica.options.wallClock(), written: stored.timestamp.unixNanoseconds)
         }
         try merger.mergeRow(deletion, table, key, nil)
+        replica.tally?.isIncomplete = true
         try clocks.deleteTombstone(table, standIn, 0..<standIn.count)
         guard !merger.keys.isEmpty else { return }
         try KeyPages.add(merger.keys.finish(), to: stored, deletion, connection)

@@ -18,7 +18,7 @@ import Testing
         withExtendedLifetime(directory) {}
     }
 
-    private static let patient = SQLTransactionKind.write(contention: .seconds(600))
+    private static let patient = SQLTransactionKind.write(LeaseTerms(holder: "a test", contention: .seconds(600)))
     private static let count = Statement("SELECT count(*) FROM items")
 
     @Test("lease: only the transaction sees its rows, and what survives its savepoints becomes one version")
@@ -39,8 +39,9 @@ import Testing
     @Test("lease: an idle client loses its transaction when another write waits")
     func expiry() async throws {
         try await withNode { runtime, access in
-            let lease = access.begin(.write(contention: .milliseconds(20))) { _ in }
+            let lease = access.begin(.write(LeaseTerms(holder: "a test", contention: .milliseconds(20)))) { _ in }
             try await lease.run(.insert(1))
+            lease.setWaitingForClient(true)
             let other = try await runtime.transact([.insert(2)], timeout: nil)
             #expect(other.version == 1)
             #expect(lease.abortion?.description.contains("lease_timeout") == true)
@@ -88,17 +89,20 @@ import Testing
         }
     }
 
-    @Test("snapshot: it does not see later writes, refuses its own, and the number of snapshots is limited")
+    @Test("snapshot: it does not see later writes, refuses its own, and waits if too many are open")
     func snapshot() async throws {
         try await withNode { runtime, access in
             let snapshots = (0..<ReadSnapshots.limit).map { _ in access.begin(.snapshot) { _ in } }
-            #expect(access.begin(.snapshot) { _ in }.abortion?.isPassing == true)
+            let (withdrawn, waiting) = (access.begin(.snapshot) { _ in }, access.begin(.snapshot) { _ in })
+            withdrawn.rollBack()
+            #expect(withdrawn.abortion == .interrupted)
             #expect(try await snapshots[0].run(Self.count).last?.rows?.rows == [[.integer(0)]])
             _ = try await runtime.transact([.insert(1)], timeout: nil)
             #expect(try await snapshots[0].run(Self.count).last?.rows?.rows == [[.integer(0)]])
             await #expect(throws: StoreError.notReadOnly) { try await snapshots[0].run(.insert(2)) }
             #expect(try await snapshots[0].commit().version == nil)
-            for snapshot in snapshots { snapshot.rollBack() }
+            #expect(try await waiting.run(Self.count).last?.rows?.rows == [[.integer(1)]])
+            for snapshot in snapshots + [waiting] { snapshot.rollBack() }
             try await eventually("all snapshots have ended") { runtime.readers.snapshots.isEmpty }
         }
     }
@@ -124,7 +128,7 @@ import Testing
     @Test("lease budget: housekeeping waits longer, and preparing a request is not idling")
     func patientBudget() {
         var budget = LeaseBudget(contention: .seconds(1), turn: .seconds(60), now: .zero)
-        budget.waited(until: .zero + .seconds(20), isWanted: true, isIdle: false, hasRequest: true)
+        budget.waited(until: .zero + .seconds(20), isWanted: true, clientWait: .zero, hasRequest: true)
         budget.waited(until: .zero + .seconds(49), isWanted: true, isUrgent: false, hasRequest: true)
         #expect(budget.excess == nil)
         budget.waited(until: .zero + .seconds(51), isWanted: true, isUrgent: false, hasRequest: true)
@@ -188,6 +192,6 @@ extension SQLTransaction {
     }
 
     fileprivate func commit() async throws -> TransactionOutcome {
-        try await withCheckedContinuation { answer in commit { answer.resume(returning: $0) } }.get()
+        try await withCheckedContinuation { answer in commit(with: nil) { answer.resume(returning: $0) } }.get()
     }
 }

@@ -28,6 +28,28 @@ import Testing
         return bounds
     }
 
+    @Test("writer queue: what waits at the end of a lease runs before the next lease, and what comes later does not")
+    func oneLeaseAtMost() throws {
+        var queue = WriterQueue(bounds: .init())
+        let leases = (0..<3).map { _ in JobID.next() }
+        for id in leases {
+            var lease = job(id)
+            lease.leaseHolder = "a test"
+            _ = queue.append(lease, to: .local)
+        }
+        var order = [queue.next()?.id]
+        let (writes, merges) = (fill(&queue, .local, 1), fill(&queue, .operation, 2))
+        let first = queue.next()
+        #expect(first?.id == merges[0] && queue.preemptsOperation)
+        queue.putBack(try #require(first))
+        let (lateWrites, lateMerges) = (fill(&queue, .local, 1), fill(&queue, .operation, 1))
+        order += [queue.next()?.id, queue.next()?.id]
+        #expect(!queue.preemptsOperation)
+        let expected = [leases[0], writes[0], merges[0], merges[1], leases[1], lateMerges[0], lateWrites[0], leases[2]]
+        let found = order.compactMap(\.self) + drain(&queue)
+        #expect(found == expected)
+    }
+
     @Test("writer queue: control before local before operation, each in order of arrival")
     func order() {
         var queue = WriterQueue(bounds: .init())

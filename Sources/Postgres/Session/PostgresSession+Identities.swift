@@ -1,0 +1,69 @@
+import Glibc
+import PatinaAccess
+import PatinaCore
+import PatinaPostgresCatalog
+import PatinaPostgresTypes
+import PatinaStore
+
+/// Prepares the counters of sequences for a statement, and commits the transaction's changes to them.
+extension PostgresSession {
+    /// This takes a few seconds at most, after a start. A session that holds the writer would keep the node from catching up, so it waits
+    /// before it takes the writer.
+    func awaitIdentities() {
+        while shared.identities.delays(statementsOf: currentScope().catalog), !transaction.holdsWriter, control.interruption == nil {
+            usleep(2_000)
+        }
+    }
+
+    /// Finds the highest values of identity columns whose counters are unknown. All clients share the counters, so no rights apply.
+    func seedIdentities() throws {
+        awaitIdentities()
+        for probe in sequences.probes(for: identityCatalog) {
+            do { sequences.seed(probe, highest: try unrestrictedValue(of: Statement(probe.sql))) } catch {
+                try control.checkInterruption()
+                // The statement may not need this sequence.
+                sequences.noteFailure(of: probe, code: PostgresError(error).code)
+            }
+        }
+    }
+
+    /// A token may know a sequence without knowing the column that owns it.
+    private var identityCatalog: SchemaCatalog {
+        let own = currentScope().catalog
+        guard control.principal.rights != nil else { return own }
+        if let known = fullCatalog, known.revision == scopeRevision { return known.catalog }
+        let schema = shared.unrestricted.schema()
+        let catalog = schema.revision == scopeRevision ? shared.catalog(of: schema, for: nil) : own
+        fullCatalog = (scopeRevision, catalog)
+        return catalog
+    }
+
+    private func unrestrictedValue(of query: Statement) throws -> Value {
+        // The tables and rows that this transaction has created exist only on the writer.
+        guard transaction.holdsWriter, let lease = transaction.handle else {
+            return try stream(query, binding: nil, in: nil, access: shared.unrestricted).next()?.first ?? .null
+        }
+        let results: [StatementResult] = try waitForWriter(binding: nil) { answer in
+            lease.runUnrestricted(query, answer: answer)
+            return { lease.interrupt() }
+        }
+        return results.last?.rows?.rows.first?.first ?? .null
+    }
+
+    /// Nil if the transaction has neither created nor restarted a sequence.
+    var sequenceCommit: (any CommitParticipant)? {
+        guard sequences.changeCount > 0 else { return nil }
+        return SequenceCommit(allocator: shared.identities, counters: sequences.pendingCounters(in: currentScope().catalog))
+    }
+}
+
+private struct SequenceCommit: CommitParticipant {
+    let allocator: IdentityAllocator
+    let counters: [PendingCounter]
+
+    func prepare() throws(StoreError) {
+        do { try allocator.prepare(counters) } catch { throw .busy(message: "could not save the counters of sequences: \(error)") }
+    }
+
+    func finish(isCommitted: Bool) { allocator.finish(counters, isCommitted: isCommitted) }
+}

@@ -1,0 +1,88 @@
+import PatinaAccess
+import PatinaCore
+import PatinaIO
+import PatinaPostgresTypes
+import PatinaStore
+
+/// Takes and releases the transaction's snapshot, and its lease on the writer.
+///
+/// A repeatable transaction reads in a snapshot until it needs the writer. It gets the writer only if no table that it has read has changed.
+/// It is then as if all of it had run under the lease, so it is serializable.
+extension PostgresSession {
+    /// A token that can change nothing must not be able to delay those that can.
+    var mayTakeWriter: Bool { control.principal.rights.map { $0.write != .named([]) || $0.changesSchema } ?? true }
+
+    /// Returns when the session holds the writer. The schema may have changed during the wait, but nobody else can change it afterwards.
+    func takeWriter() throws {
+        guard !transaction.holdsWriter else { return }
+        guard mayTakeWriter, !endpoint.isReadOnly else {
+            throw PostgresError("42501", "permission denied: the token \(control.request.user) may not write")
+        }
+        awaitIdentities()
+        let address = Sockets.peerAddress(of: control.socket.descriptor).map { " from \($0)" } ?? ""
+        var terms = LeaseTerms(holder: "PostgreSQL session \(control.key.process)\(address)", contention: endpoint.leaseTimeout)
+        let snapshot = transaction.handle
+        if let snapshot {
+            guard let counts = snapshot.changeCounts, transaction.readTables.count <= PostgresLimits.readNames else {
+                throw StoreError.serializationFailure
+            }
+            terms.reads = (transaction.readTables, counts)
+        }
+        // A rollback to an earlier savepoint must not give up the lease, because the transaction would then see newer data.
+        let savepoints = transaction.isRepeatable ? transaction.savepoints.indices : 0..<0
+        shared.statistics.leases.add(1, ordering: .relaxed)
+        shared.statistics.openLeases.add(1, ordering: .relaxed)
+        do {
+            transaction.handle = try begin(
+                .write(terms), running: savepoints.map { Statement("SAVEPOINT s\($0)") }, waitingFor: "the writer")
+        } catch {
+            shared.statistics.openLeases.subtract(1, ordering: .relaxed)
+            throw error
+        }
+        (transaction.holdsWriter, connection.lease) = (true, transaction.handle)
+        for index in savepoints { transaction.savepoints[index].isInLease = true }
+        if portals.values.contains(where: { $0.outcome?.rows?.isStreaming == true }) {
+            transaction.earlierSnapshot = snapshot
+        } else {
+            snapshot?.rollBack()
+        }
+    }
+
+    /// Makes this and all further queries see the same data.
+    func isolate(_ plan: StatementPlan) throws {
+        if transaction.handle == nil { transaction.handle = try begin(.snapshot, running: [], waitingFor: "a snapshot") }
+        for name in plan.tables where transaction.readTables.count <= PostgresLimits.readNames { transaction.readTables.insert(name) }
+    }
+
+    private func begin(_ kind: SQLTransactionKind, running statements: [Statement], waitingFor resource: String) throws
+        -> any SQLTransaction
+    {
+        // The next request fails with the reason, so an expiry needs no action here.
+        let handle = sql.begin(kind) { _ in }
+        let slot = Monitor<Result<[StatementResult], StoreError>?>(nil)
+        handle.run(statements, timeout: nil) { result in slot.withLockSignalling { $0 = result } }
+        control.onInterruption { handle.interrupt() }
+        let limit = max(PostgresLimits.transactionWait, endpoint.leaseTimeout * 2, variables.effective.lockTimeout ?? .zero)
+        let deadline = Instant.now + limit
+        let result: Result<[StatementResult], StoreError>? = slot.waitWithDeadline { $0.map { .done($0) } ?? .waiting(until: deadline) }
+        if case .success = result { return handle }
+        handle.rollBack()
+        guard case .failure(let error) = result else {
+            throw PostgresError(
+                "55P03", "the transaction has waited \(limit) for \(resource)",
+                hint: "Shorten the other transactions, or raise lock_timeout.")
+        }
+        guard error == .serializationFailure else { throw cause(of: error, binding: nil) }
+        throw PostgresError(
+            "40001", "could not serialize access due to concurrent update",
+            detail: "The schema, or a table that the transaction has read, has changed.",
+            hint: "Retry the transaction. If the table changes often, begin with LOCK TABLE or SELECT FOR UPDATE.")
+    }
+
+    func releaseHandle() {
+        transaction.handle?.rollBack()
+        transaction.earlierSnapshot.take()?.rollBack()
+        if transaction.holdsWriter { shared.statistics.openLeases.subtract(1, ordering: .relaxed) }
+        (transaction.handle, transaction.holdsWriter, connection.lease) = (nil, false, nil)
+    }
+}

@@ -1,0 +1,298 @@
+"""Transactions on the PostgreSQL port beside other sessions and other hosts: waiting for the writer, isolation, and sequences."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import pathlib
+import re
+import threading
+import time
+from collections.abc import Iterator
+
+from postgres_ddl import start
+from postgres_dialogues import converse, request, summary
+from postgres_frames import Connection, encode
+from postgres_server import Server, expect, pending, session
+from support import Agent, Workspace, check, check_equal, nightly, time_limit, timed, wait_until
+
+PATIENCE = 60
+QUEUED = 'patina_waiting{for="writer"}'
+REPEATABLE = "begin isolation level repeatable read"
+ENDLESS = "with recursive n (i) as (select 1 union all select 1 from n) select count(*) from n"
+
+
+def sessions(server: Server, count: int) -> list[Connection]:
+    return [session(server.port)[0] for _ in range(count)]
+
+
+def rows(connection: Connection, sql: str) -> str:
+    """Runs statements that must succeed, and returns their rows."""
+    answer = converse(connection, sql)
+    check("ERROR" not in answer, f"{sql}: {answer}")
+    return " ".join(re.findall(r"(?<= )\((\S*)\)", answer))
+
+
+def fails(connection: Connection, sql: str, code: str) -> None:
+    answer = converse(connection, sql)
+    check(f"ERROR:{code}" in answer, f"{sql}: expected {code}, found {answer}")
+
+
+def enqueue(server: Server, connection: Connection, messages: str) -> None:
+    """Sends messages, and returns when their transaction waits for the writer."""
+    before = server.metric(QUEUED)
+    for message in messages.split(" | "):
+        connection.send(request(message))
+    wait_until(lambda: server.metric(QUEUED) > before, PATIENCE, f"`{messages}` waits")
+
+
+def pair(workspace: Workspace, pg: str = "") -> tuple[Server, Server]:
+    ash = Server(workspace, "ash", pg=pg).start()
+    birch = Server(workspace, "birch", ash).start()
+    workspace.wait_for_members([ash, birch])
+    birch.client().execute("INSERT INTO shared (name, value) VALUES ('n', 0)")
+    wait_until(lambda: ash.client().query("SELECT value FROM shared"), PATIENCE, "the hosts replicate")
+    return ash, birch
+
+
+@contextlib.contextmanager
+def writing(source: Agent, target: Agent) -> Iterator[None]:
+    """`source` writes ten times a second meanwhile, and its last write must reach `target` afterwards."""
+    stop = threading.Event()
+
+    def write() -> int:
+        client, count = source.client(), 0
+        while not stop.wait(0.1):
+            count += 1
+            client.execute(f"UPDATE shared SET value = {count}")
+        return count
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        written = pool.submit(write)
+        try:
+            wait_until(lambda: target.client().scalar("SELECT value FROM shared"), PATIENCE, "the writes arrive")
+            yield
+        finally:
+            stop.set()
+    wait_until(lambda: target.client().scalar("SELECT value FROM shared") == written.result(), PATIENCE, "the last write arrives")
+
+
+def test_statements_behind_ddl(workspace: Workspace) -> None:
+    """A statement that has waited behind DDL runs as if it had been sent afterwards."""
+    server, _ = start(workspace, "ash", [])
+    first, second = sessions(server, 2)
+    numeric, added = "alter v type numeric", "add at timestamptz default now() + interval '1 day'"
+    cases = [
+        (numeric, "Q delete from h where v < 5", "[DELETE 0]", "count(*)", "2"),
+        (numeric, "Q begin; delete from h where v < 5; commit", "[DELETE 0]", "count(*)", "2"),
+        (numeric, "P : delete from h where v < $1 | B :: 5 | E : | S", "[DELETE 0]", "count(*)", "2"),
+        (numeric, "Q prepare p as delete from h where v < 5; execute p", "[DELETE 0]", "count(*)", "2"),
+        (numeric, "Q begin; select v from h where v < 5 for update; commit", "columns(v:1700) [SELECT 0]", "count(*)", "2"),
+        (numeric, "P : delete from h returning v | B :: | E : | S", "ERROR:0A000", "count(*)", "2"),
+        ("alter s type int using s::int", "Q insert into h values (3, 3, 'n/a')", "ERROR:22P02", "count(*)", "2"),
+        (added, "Q insert into h (id) values (3) returning *", "at:1184", "count(at)", "3"),
+        (added, "Q copy h (id) from stdin | d 3<LF> | c", "[COPY 1]", "count(at)", "3"),
+        ("add w int", "Q alter table h add if not exists w text", "NOTICE:42701", "count(w + 1)", "0"),
+    ]
+    for change, messages, wanted, query, result in cases:
+        rows(first, "drop table if exists h")
+        rows(first, "create table h (id int primary key, v int, s text); insert into h values (1, 10), (2, 9)")
+        rows(first, f"begin; alter table h {change}")
+        enqueue(server, second, messages)
+        rows(first, "commit")
+        check(wanted in (answer := pending(second)), f"`{messages}` behind `{change}`: {answer}")
+        check_equal(rows(first, f"select {query} from h"), result, f"the table after `{messages}`")
+
+
+def test_error_means_no_change(workspace: Workspace) -> None:
+    """A write whose rows cannot be encoded is rolled back, and one that has committed cannot be cancelled."""
+    server, _ = start(workspace, "ash", [])
+    (first, key), (second, _) = session(server.port), session(server.port)
+    rows(first, "create table t (id int primary key, n int, s text); insert into t values (1, 0, '€')")
+    update = "update t set n = n + 1 returning s"
+    rows(first, f"set client_encoding = latin1; prepare p as {update}")
+    for sql in (update, f"copy ({update}) to stdout", "execute p", f"> P : {update} | B :: | E : | S"):
+        fails(first, sql, "22P05")
+    rows(first, "set patina.dialect = sqlite")
+    fails(first, "update t set n = n + 1, s = x'ff' returning s", "22000")
+    check_equal(rows(second, "select n from t"), "0", "the row after the errors")
+
+    rows(first, "reset all")
+    rows(first, "insert into t (id) select generate_series(2, 3000)")
+    first.send(request("Q copy (delete from t returning id, repeat('x', 4000)) to stdout"))
+    check_equal(summary(first.take()), "CopyOutResponse", "the result has begun")
+    rows(second, f"select pg_cancel_backend({key['pid']})")
+    check_equal([summary(message) for message in first.take_until_ready()[3000:]], ["CopyDone", "[COPY 3000]", "Ready:I"], "the end")
+
+
+def test_restarts_are_transactional(workspace: Workspace) -> None:
+    """A rollback undoes the restart and the creation of a sequence, and a commit keeps them."""
+    server, _ = start(workspace, "ash", [])
+    first, second = sessions(server, 2)
+    create, add = "create table z (id int generated by default as identity primary key)", "insert into z default values returning id"
+    restart, truncate = "alter sequence z_id_seq restart", "truncate z restart identity"
+    for sql, wanted in [
+        (f"begin; {create}; {add}; {add}; rollback", "1 2"),
+        (create, ""),
+        (f"{add}; {add}", "1 2"),
+        (f"begin; {restart}; rollback; {add}", "3"),
+        (f"begin; {truncate}; {add}; rollback; {add}", "1 4"),
+        (f"begin; {restart} 50; savepoint s; {add}; {restart} 70; {add}; rollback to s; {add}; commit; {add}", "50 70 51 52"),
+        (f"begin; {restart}; select setval('z_id_seq', 80); {add}; rollback; {add}", "80 81 53"),
+        (f"alter table z alter id set increment by 2 set start with 100 restart; {add}; {add}", "100 102"),
+        (f"alter sequence z_id_seq increment 5; {add}", "107"),
+        ("create sequence s start 20 owned by z.id; select nextval('s')", "20"),
+    ]:
+        check_equal(rows(first, sql), wanted, sql)
+    fails(first, f"{restart} 0", "22023")
+    rows(first, f"begin; {truncate}; {add}")
+    enqueue(server, second, f"Q {add}")
+    rows(first, "commit")
+    check("(105)" in (answer := pending(second)), f"the insert that has waited: {answer}")
+    rows(first, f"{restart} 5000; {add}")
+    server.kill()
+    check_equal(rows(sessions(server.start(), 1)[0], add), "5005", "the key after a crash")
+
+
+def test_lost_counter_and_restricted_token(workspace: Workspace) -> None:
+    """A lost counter continues after the table's rows, even if its first user may not read them."""
+    server = Server(workspace, "ash", api='require_token = true\nauthorization = { bearer-token = "secret" }', shared=True).start()
+    server.psql("create table r (id serial primary key, v int); insert into r (v) select generate_series(1, 100)", "user=admin", "secret")
+    token = server.cli("token", "create", "app", "--cluster", "--write", "r").stdout.strip()
+    for before in ("", "lock r; "):
+        server.terminate()
+        pathlib.Path(f"{server.database}-identities").unlink()
+        server.start().psql(f"{before}insert into r (v) values (0)", password=token)
+    check("42501" in server.psql("select * from r", password=token, expect=1), "the token may read")
+    check_equal(server.psql("select count(*) from r", "user=admin", "secret"), "102", "the rows")
+
+
+def test_repeatable_transactions(workspace: Workspace) -> None:
+    """A repeatable transaction delays nobody while it only reads, and allows neither a lost update nor write skew."""
+    ash, birch = pair(workspace, 'lease_timeout = "60s"')
+    first, second = sessions(ash, 2)
+    read, update = "select value from shared", "update shared set value = value + 1"
+    check_equal(rows(first, f"{REPEATABLE}; savepoint s; {read}"), "0", "the first read")
+    check_equal(ash.metric("patina_pg_leases_total"), 0, "the leases of a reader")
+    birch.client().execute(update)
+    wait_until(lambda: rows(second, read) == "1", PATIENCE, "the merge passes the reader")
+    fails(first, update, "40001")
+    check_equal(rows(first, f"rollback to s; {read}; commit"), "0", "the snapshot after the conflict")
+
+    for dialect, write in itertools.product(("sqlite", "postgres"), (update, "insert into rows (id) values (1)", "lock rows")):
+        rows(first, f"set patina.dialect = {dialect}")
+        rows(first, f"begin isolation level serializable; {read}")
+        rows(second, f"{REPEATABLE}; select * from rows; {update}")
+        enqueue(ash, first, f"Q {write}")
+        rows(second, "commit")
+        check_equal(pending(first), "ERROR:40001 Ready:E", f"`{write}` after an outdated read")
+        rows(first, "rollback")
+
+    rows(first, f"{REPEATABLE}; declare c cursor with hold for select value from shared, generate_series(1, 9000); savepoint s")
+    rows(second, "insert into rows (id) values (1)")
+    check_equal(rows(first, f"{update}; {read}; rollback to s"), "8", "a write after a change to another table")
+    enqueue(ash, second, f"Q {update}")
+    check_equal(rows(first, f"{read}; fetch absolute 4000 c; commit; fetch last c"), "7 7 7", "the data after the savepoint")
+    check_equal(pending(second), "[UPDATE 1] Ready:I", "the write that has waited")
+
+
+def test_snapshots_wait(workspace: Workspace) -> None:
+    """A transaction waits while all snapshots are in use, and can be cancelled meanwhile."""
+    last, *others = sessions(Server(workspace, "ash").start(), 17)
+    for connection in others:
+        rows(connection, f"{REPEATABLE} read only; table rows")
+    fails(last, f"{REPEATABLE} read only; set local statement_timeout = 200; table rows", "57014")
+    last.send(request(f"Q rollback; {REPEATABLE} read only; table rows"))
+    rows(others[0], "commit")
+    check(pending(last).endswith("[SELECT 0] Ready:T"), "the transaction gets the free snapshot")
+
+
+def test_blocked_writer(workspace: Workspace) -> None:
+    """The status names the session that holds up a write, and that write passes the transactions that were queued before it."""
+    server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()
+    (holder, key), (queued, single) = session(server.port), sessions(server, 2)
+    rows(holder, "begin; lock rows")
+    enqueue(server, queued, "Q begin; delete from rows")
+    enqueue(server, single, "Q insert into rows (id) values (1)")
+    name = f"PostgreSQL session {key['pid']} from 127.0.0.1"
+    wait_until(lambda: name in " ".join(server.cli("status", expect=None).stdout.split()), 40, "the status names the session", pause=1)
+    rows(holder, "commit")
+    check_equal(pending(queued), "[BEGIN] [DELETE 1] Ready:T", "the queued transaction runs after the write")
+
+
+def test_slow_holder(workspace: Workspace) -> None:
+    """A transaction that computes or sleeps for too long while a write waits learns which limit it has reached."""
+    for name, pg, sql, setting in [
+        ("ash", 'lease_timeout = "60s"\n[perf]\nsql_tx_timeout = 1', f"{ENDLESS}, rows", "perf.sql_tx_timeout"),
+        ("birch", 'lease_timeout = "1s"', "select pg_advisory_lock(1); commit", "api.pg.lease_timeout"),
+    ]:
+        first, second = sessions(Server(workspace, name, pg=pg).start(), 2)
+        rows(second, "select pg_advisory_lock(1)")
+        first.send(request(f"Q begin; insert into rows (id) values (1); select pg_advisory_lock(2); {sql}"))
+        wait_until(lambda second=second: "2" in rows(second, "select objid from pg_locks"), PATIENCE, "the first session has the writer")
+        rows(second, "insert into rows (id) values (1)")
+        second.close()
+        error = first.take_until_ready()[-2]["fields"]
+        check(error["C"] == "40001" and setting in error["M"], f"the error is {error}")
+
+
+def test_own_work_is_not_idling(workspace: Workspace) -> None:
+    """The session's work outside of the writer counts against the limit of the whole transaction, not as waiting for the client."""
+    server = Server(workspace, "ash", pg='lease_timeout = "1s"\n[perf]\nsql_tx_timeout = 2').start()
+    first, second = sessions(server, 2)
+    first.send(request(f"Q begin; lock rows; select pg_advisory_lock(1); {ENDLESS}"))
+    wait_until(lambda: rows(second, "select objid from pg_locks"), PATIENCE, "the first session has the writer")
+    rows(second, "insert into rows (id) values (1)")
+    wait_until(lambda: "blocked other writes" in server.log_text(), 20, "the log reports the rollback")
+    check("perf.sql_tx_timeout" in server.log_text(), server.log_end())
+
+
+@nightly
+@timed
+def test_distant_client(workspace: Workspace) -> None:
+    """With the defaults, 40 statements with a round trip of 60 ms commit while another host writes."""
+    ash, birch = pair(workspace)
+    (connection,) = sessions(ash, 1)
+    with writing(birch, ash):
+        for sql in ["begin", *(f"insert into rows (id) values ({number})" for number in range(40)), "commit"]:
+            rows(connection, sql)
+            time.sleep(0.06)
+    check_equal(rows(connection, "select count(*) from rows"), "40", "the rows")
+
+
+@time_limit(400)
+def test_pipeline_beside_replication(workspace: Workspace) -> None:
+    """A pipeline of 30,000 inserts commits while another host writes."""
+    ash, birch = pair(workspace, "[perf]\nsql_tx_timeout = 300")
+    (connection,) = sessions(ash, 1)
+    connection.socket.settimeout(300)
+    inserts = (text for number in range(30_000) for text in (f"B :p: {number}", "E :"))
+    pipeline = b"".join(encode(request(text)) for text in ["P p: insert into rows (id) values ($1)", *inserts, "S"])
+    with writing(birch, ash), concurrent.futures.ThreadPoolExecutor() as pool:
+        pool.submit(connection.socket.sendall, pipeline)
+        check_equal(pending(connection)[-20:], "[INSERT 0 1] Ready:I", "the end of the pipeline")
+    wait_until(lambda: birch.client().scalar("SELECT count(*) FROM rows") == 30_000, PATIENCE, "the rows replicate")
+
+
+def test_transaction_locks(workspace: Workspace) -> None:
+    """An error or a rollback to a savepoint releases the transaction-level advisory locks that were taken since the savepoint."""
+    first, second = sessions(Server(workspace, "ash").start(), 2)
+    one, two = "select pg_advisory_xact_lock(1)", "select pg_advisory_xact_lock(2)"
+    for sql, free in [
+        (f"begin; {one}; savepoint s; {one}; {two}; rollback to s", "f,t"),
+        (f"{two}; select 1 / 0", "f,t"),
+        (f"rollback to s; {two}; release s", "f,f"),
+        ("select 1 / 0", "t,t"),
+    ]:
+        converse(first, sql)
+        check_equal(rows(second, "select pg_try_advisory_xact_lock(1), pg_try_advisory_xact_lock(2)"), free, f"after `{sql}`")
+
+
+def test_ddl_before_first_sync(workspace: Workspace) -> None:
+    """A new host with the shared schema says that it has not synced, and accepts DDL afterwards."""
+    ash = Server(workspace, "ash", shared=True)
+    (connection,) = sessions(Server(workspace, "birch", ash, shared=True).start(), 1)
+    create = "create table t (id int primary key)"
+    expect(connection, create, "ERROR:55000 Ready:I")
+    ash.start()
+    wait_until(lambda: "ERROR:55000" not in converse(connection, create), PATIENCE, "the host syncs", pause=0.3)
+    rows(connection, "table t")

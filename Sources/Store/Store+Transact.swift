@@ -42,15 +42,14 @@ extension Store {
         return outcome
     }
 
-    private func capture(_ statements: [Statement], _ accept: ResultCheck?, _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome
-    {
+    private func capture(_ statements: [Statement], _ check: ResultCheck?, _ willRun: () -> Void) throws(StoreError) -> TransactionOutcome {
         context.beginTransaction()
         let mark = context.recorder?.mark
         // A single statement is only ever rolled back completely, so it needs no savepoint tracking.
         if statements.count > 1 { try connection.statement(.enlist).run() }
         if context.visible != nil { try statementRunner.forgetLastStatement() }
         let results = try runStatements(statements, willRun)
-        try accept?(results)
+        try check?(results)
         willRun()
         if replica.shared.isHolding { try sharedSchema.checkHeldTables() }
         return try finishCapture(results, since: mark)

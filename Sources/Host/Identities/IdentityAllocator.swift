@@ -321,9 +321,9 @@ package final class IdentityAllocator: Sendable {
     }
 
     /// Call it before the commit. It saves the higher of each old and new counter, which is safe whether or not the commit happens.
-    package func prepare(_ counters: [PendingCounter]) throws {
+    package func prepare(_ changed: [PendingCounter]) throws {
         try state.withLock { state in
-            state.committing = counters.filter { !$0.isProvisional }
+            state.committing = changed.filter { !$0.isProvisional }
             do { if !state.committing.isEmpty { try store(&state) } } catch {
                 state.committing = []
                 throw IdentityError.unsaved(error)
@@ -332,10 +332,10 @@ package final class IdentityAllocator: Sendable {
     }
 
     /// Call it after `prepare`, once the transaction has ended, and before the next write.
-    package func finish(_ counters: [PendingCounter], isCommitted: Bool) {
+    package func finish(_ changed: [PendingCounter], isCommitted: Bool) {
         state.withLock { state in
-            let needsSave = !isCommitted || counters.contains { state.counters[$0.sequence.key]?.isProvisional == false }
-            for pending in counters where isCommitted {
+            let needsSave = !isCommitted || changed.contains { state.counters[$0.sequence.key]?.isProvisional == false }
+            for pending in changed where isCommitted {
                 let counter = Counter(
                     next: pending.next, reserved: pending.reserved, last: pending.last, isProvisional: pending.isProvisional,
                     needsProbe: pending.needsProbe)

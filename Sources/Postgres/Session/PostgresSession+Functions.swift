@@ -3,8 +3,8 @@ import PatinaIO
 import PatinaPostgresCatalog
 import PatinaPostgresTypes
 
-/// The SQL functions and system views that need the session.
-extension PostgresSession {
+/// The SQL functions that need the session.
+enum SessionFunctions {
     static let library: FunctionLibrary = {
         var library = FunctionLibrary.withCatalog
         addSettingFunctions(to: &library)
@@ -120,8 +120,11 @@ extension PostgresSession {
         guard let text = address?.description, let colon = text.lastIndex(of: ":") else { return .null }
         return try PostgresType.inet.parse(text: Array(text[..<colon].filter { $0 != "[" && $0 != "]" }.utf8), context)
     }
+}
 
-    private func signal(_ process: Int64, _ action: (SessionControl) -> Void) throws -> Value {
+/// What those functions and the system views do with the session.
+extension PostgresSession {
+    fileprivate func signal(_ process: Int64, _ action: (SessionControl) -> Void) throws -> Value {
         guard let other = shared.allSessions.first(where: { Int64($0.key.process) == process }) else {
             warn("01000", "PID \(process) is not a PostgreSQL server process")
             return .boolean(false)
@@ -135,7 +138,7 @@ extension PostgresSession {
 
     // MARK: Waiting
 
-    private func lock(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
+    fileprivate func lock(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
         guard try acquire(claim, waits: waits) else { return false }
         if claim.isTransactional, !transaction.locks.contains(claim) { transaction.locks.append(claim) }
         return true
@@ -157,7 +160,7 @@ extension PostgresSession {
     }
 
     /// Blocks the thread that runs the statement until `attempt` returns nil. Otherwise it returns the time of its next call.
-    private func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
+    fileprivate func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
         defer { shared.waitingStatements.subtract(1, ordering: .relaxed) }
         guard shared.waitingStatements.add(1, ordering: .relaxed).newValue <= PostgresLimits.waitingStatements else {
             throw PostgresError(

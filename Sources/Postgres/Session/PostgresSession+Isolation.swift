@@ -6,8 +6,8 @@ import PatinaStore
 
 /// Takes and releases the transaction's snapshot, and its lease on the writer.
 ///
-/// A repeatable transaction reads in a snapshot until it needs the writer. It gets the writer only if no table that it has read has changed.
-/// It is then as if all of it had run under the lease, so it is serializable.
+/// A repeatable transaction reads in a snapshot until it needs the writer. It gets the writer only if no table that it has read has
+/// changed. It is then as if all of it had run under the lease, so it is serializable.
 extension PostgresSession {
     /// A token that can change nothing must not be able to delay those that can.
     var mayTakeWriter: Bool { control.principal.rights.map { $0.write != .named([]) || $0.changesSchema } ?? true }

@@ -55,7 +55,7 @@ extension PostgresSession {
         session.mayChangeSchema = mayChangeSchema
         session.sequences = sequences
         session.sessionRows = { [weak self] in self?.rows(ofView: $0) ?? [] }
-        session.library = Self.library
+        session.library = SessionFunctions.library
         let scope = CatalogScope(shared.catalog(of: schema, for: rights), session)
         scope.install(in: context)
         planner.scope = (schema.revision, schema.migrations, scope)

@@ -205,7 +205,7 @@ struct RowMerger {
     /// Runs a statement. Returns false when SQLite rejects one of its values; the general path then finds out which.
     static func isTaken(_ statement: PreparedStatement, _ table: Table) throws(StoreError) -> Bool {
         do throws(StoreError) {
-            try statement.run()
+            try statement.runMerging()
             return true
         } catch {
             guard error.isRefusedValue else { throw error }
@@ -390,7 +390,7 @@ struct RowMerger {
             for (offset, winner) in winners.enumerated() {
                 try insert.bindSparingly(Int32(key.count + offset + 1), row.cells[winner].value)
             }
-            try withExtendedLifetime(row) { () throws(StoreError) in try insert.run() }
+            try withExtendedLifetime(row) { () throws(StoreError) in try insert.runMerging() }
             return sqlite3_changes(clocks.connection.handle) > 0 ? nil : "an INSERT of the row does nothing"
         } catch {
             guard error.isRefusedValue else { throw error }

@@ -23,7 +23,9 @@ struct RowSettlement {
         if let reason = try put(all, clock, written) {
             for offset in all { waiting[offset] = reason }
             // If even the defaults are rejected, the row stays unchanged.
-            _ = try put(all, clock, clock.cells.map { table.columns[$0.column].defaultValue ?? .null })
+            _ = try put(all, clock, clock.cells.map { table.columns[$0.column].defaultValue ?? .null }, isLimited: false)
+            // An index also evaluates the previous content, which may have been what exceeded the limit.
+            if try put(all, clock, written) == nil { waiting = [:] }
             // A constraint may span columns, so one accepted value can make the table accept another that it had rejected.
             var madeProgress = true
             while madeProgress {
@@ -48,18 +50,19 @@ struct RowSettlement {
 
     /// Writes values to the columns of some cells. Returns why the table rejects them, or nil on success.
     private func put(
-        _ offsets: [Int], _ clock: RowClock, _ values: [Value], again: Bool = false
+        _ offsets: [Int], _ clock: RowClock, _ values: [Value], isLimited: Bool = true, again: Bool = false
     ) throws(StoreError) -> String? {
         guard !offsets.isEmpty else { return nil }
         do throws(StoreError) {
             let update = try table.statements.update(offsets.map { clock.cells[$0].column })
             let first = try table.bindRow(update, rowid, key)
             for (index, offset) in offsets.enumerated() { try update.bind(first + Int32(index), values[offset]) }
-            try update.run()
+            if isLimited { try update.runMerging(rowBytes: (key + values).reduce(0) { $0 + $1.contentBytes }) } else { try update.run() }
             return nil
         } catch {
             guard error.isRefusedValue else { throw error }
-            return !again && table.statements.forgetChecks(error) ? try put(offsets, clock, values, again: true) : error.description
+            return !again && table.statements.forgetChecks(error)
+                ? try put(offsets, clock, values, isLimited: isLimited, again: true) : error.description
         }
     }
 }

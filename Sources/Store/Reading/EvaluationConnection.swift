@@ -169,7 +169,8 @@ package final class EvaluationConnection {
     package func views() throws(StoreError) -> [String: String] {
         let statement = try connection.prepareUncached("SELECT name, sql FROM sqlite_schema WHERE type = 'view' ORDER BY name")
         var result: [String: String] = [:]
-        while try statement.step() { result[folded(statement.text(0))] = statement.text(1) }
+        // Names that differ only in Unicode normalization are one key. Its text then mentions the tables of both views.
+        while try statement.step() { result.merge([folded(statement.text(0)): statement.text(1)]) { $0 + "\n" + $1 } }
         return result
     }
 

@@ -129,10 +129,10 @@ enum UnorderedIteration {
     /// Names of constants, variables and parameters that are declared with a type of `Set` or `Dictionary`.
     static func declaredNames(in code: [Substring]) -> Set<String> {
         var names: Set<String> = []
-        let typed = /\b(\w+)\s*:\s*(?:inout\s+)?(?:Set<|Dictionary<|\[\s*[\w.]+\s*:\s*[\w.(\[]+)/
+        let typed = /\b(\w+)\s*:\s*(?:inout\s+)?(?:Set<|Dictionary<|NameTable<|\[\s*[\w.]+\s*:\s*[\w.(\[]+)/
         let made = /\b(?:let|var)\s+(\w+)\s*=\s*(?:Set<|Set\(|Dictionary<|Dictionary\(|\[\s*[A-Z][\w.]*\s*:\s*[\w.\[]+\]?\s*\]\()/
         // Most lines can be ruled out without these, which are slow in a debug build.
-        for line in code where line.has("Set") || line.has("Dictionary") || line.has("[") && line.has(":") {
+        for line in code where line.has("Set") || line.has("Dictionary") || line.has("NameTable") || line.has("[") && line.has(":") {
             for match in line.matches(of: typed) { names.insert(String(match.1)) }
             for match in line.matches(of: made) { names.insert(String(match.1)) }
         }

@@ -21,7 +21,7 @@ import Testing
     }
 
     private func members(_ hosts: [(name: String, state: String)]) {
-        var members: [String: ServiceNode.MemberFacts] = [:]
+        var members: NameTable<ServiceNode.MemberFacts> = [:]
         for (number, host) in zip(UInt32(1)..., hosts) {
             members[host.name] = .init(
                 actor: ActorID(high: 1, low: UInt64(number)), address: Address(ipv4: 0x0A00_0000 + number, port: 4_001), region: nil,

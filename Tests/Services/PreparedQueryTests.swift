@@ -21,7 +21,7 @@ import Testing
     init() {
         mirror = PreparedQueryMirror(catalogue)
         var times: [ActorID: Duration] = [:]
-        var members: [String: ServiceNode.MemberFacts] = [:]
+        var members: NameTable<ServiceNode.MemberFacts> = [:]
         for (index, host) in Self.hosts.enumerated() {
             let actor = ActorID(high: 1, low: UInt64(index + 1))
             times[actor] = host.microseconds.map { .microseconds($0) }
@@ -113,7 +113,7 @@ import Testing
         let source = InstanceRows(catalogue, onlyPassing: false, requested: {})
         let blue = #""Tags": ["blue"], "IgnoreCheckIDs": ["load"], "Failover": {"NearestN": 1}"#
         for isExpired in [false, true] {
-            var members: [String: ServiceNode.MemberFacts] = [:]
+            var members: NameTable<ServiceNode.MemberFacts> = [:]
             for node in catalogue.nodes() {
                 members[node.name] = node.member
                 guard node.name != "a1" else { continue }

@@ -13,9 +13,9 @@ final class ConsulDetailsMirror: Sendable {
     /// What a poll has found out about the rows that the sync owns.
     struct Rows {
         /// The `updated_at` of the services that have a row.
-        var times: [String: Int64] = [:]
+        var times: NameTable<Int64> = [:]
         /// The services whose row is about to be written.
-        var written: Set<String> = []
+        var written: BytewiseSet = []
         /// The rows that belong to another writer, and those that are about to be deleted.
         var foreign: Set<RecordDetails.Key> = []
         var deleted: [RecordDetails.Key] = []

@@ -49,8 +49,8 @@ struct ConsulMirror: Sendable {
                 return (check.id, wanted, present[check.id].map { Self.isCurrent($0, wanted, check, now) } ?? false)
             }
         }
-        note(services, of: .service, listed: consul.hasAllServices ? Set(consul.services.map(\.id)) : nil, in: &found)
-        note(checks, of: .check, listed: consul.hasAllChecks ? Set(consul.checks.map(\.id)) : nil, in: &found)
+        note(services, of: .service, listed: consul.hasAllServices ? BytewiseSet(consul.services.map(\.id)) : nil, in: &found)
+        note(checks, of: .check, listed: consul.hasAllChecks ? BytewiseSet(consul.checks.map(\.id)) : nil, in: &found)
         let (before, after) = try await details.changes(to: consul, found, now: now, hasOlderMembers: hasOlderMembers)
         let count = try await details.write(before) + statements.count
         if !statements.isEmpty { try await client.execute(statements) }
@@ -61,7 +61,7 @@ struct ConsulMirror: Sendable {
     ///
     /// - Parameter listed: the IDs that Consul has; nil if it hides some.
     private func note(
-        _ rows: [String: [Value]], of kind: RecordDetails.Kind, listed: Set<String>?, in found: inout ConsulDetailsMirror.Rows
+        _ rows: NameTable<[Value]>, of kind: RecordDetails.Kind, listed: BytewiseSet?, in found: inout ConsulDetailsMirror.Rows
     ) {
         for (id, row) in rows {
             let key = RecordDetails.Key(node: node, kind: kind, id: id)
@@ -89,8 +89,8 @@ struct ConsulMirror: Sendable {
         return row[6] != Value(text: "") && now - written < textPause.nanoseconds / 1_000_000
     }
 
-    private func rows(_ sql: String) async throws(AgentClientError) -> [String: [Value]] {
-        var found: [String: [Value]] = [:]
+    private func rows(_ sql: String) async throws(AgentClientError) -> NameTable<[Value]> {
+        var found: NameTable<[Value]> = [:]
         for try await row in client.query(sql, .positional([Value(text: node)])) {
             guard case .text(let id)? = row.values.first else { continue }
             found[String(decoding: id, as: UTF8.self)] = row.values
@@ -100,22 +100,22 @@ struct ConsulMirror: Sendable {
 
     /// - Parameter wanted: id, values of the columns, and whether the row is good as it is.
     private func changes(
-        _ table: String, _ columns: [String], _ present: [String: [Value]], _ now: Int64, deletes: Bool,
-        wanted: ([String: [Value]]) -> [(id: String, values: [Value], isCurrent: Bool)]
+        _ table: String, _ columns: [String], _ present: NameTable<[Value]>, _ now: Int64, deletes: Bool,
+        wanted: (NameTable<[Value]>) -> [(id: String, values: [Value], isCurrent: Bool)]
     ) -> [Statement] {
         let names = (["node", "id"] + columns + ["updated_at"]).joined(separator: ", ")
         let places = Array(repeating: "?", count: columns.count + 3).joined(separator: ", ")
         let updates = (columns + ["updated_at"]).map { "\($0) = excluded.\($0)" }.joined(separator: ", ")
         let put = "INSERT INTO \(table) (\(names)) VALUES (\(places)) ON CONFLICT (node, id) DO UPDATE SET \(updates) WHERE source IS NULL"
         var statements: [Statement] = []
-        var known: Set<String> = []
+        var known: BytewiseSet = []
         for row in wanted(present) {
             known.insert(row.id)
             // Rows with a source belong to another writer.
             guard !row.isCurrent, present[row.id].map({ $0[1] == .integer(1) }) ?? true else { continue }
             statements.append(Statement(put, .positional([Value(text: node), Value(text: row.id)] + row.values + [.integer(now)])))
         }
-        for id in present.keys.sorted() where !known.contains(id) && present[id]?[1] == .integer(1) && (deletes || id == Self.outageCheck) {
+        for id in present.sortedKeys where !known.contains(id) && present[id]?[1] == .integer(1) && (deletes || id == Self.outageCheck) {
             let delete = "DELETE FROM \(table) WHERE node = ? AND id = ? AND source IS NULL"
             statements.append(Statement(delete, .positional([Value(text: node), Value(text: id)])))
         }

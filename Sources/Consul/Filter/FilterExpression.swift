@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaJSON
 import PatinaServices
 
@@ -78,12 +79,12 @@ indirect enum FilterExpression: Sendable {
 
     private static func compare(_ value: JSONValue, _ comparison: Comparison, _ text: String) -> Bool {
         switch (comparison, value) {
-        case (.equals, .string(let value)): value == text
+        case (.equals, .string(let value)): value === text
         case (.equals, .boolean(let value)): (value ? ["true", "1", "t"] : ["false", "0", "f"]).contains(text.lowercased())
         case (.equals, _): value.number != nil && value.number == Double(text)
-        case (.contains, .array(let elements)): elements.contains(.string(text))
-        case (.contains, .object(let members)): members.contains { $0.key == text }
-        case (.contains, .string(let value)): value.contains(text)
+        case (.contains, .array(let elements)): elements.contains { $0.string === text }
+        case (.contains, .object(let members)): members.contains { $0.key === text }
+        case (.contains, .string(let value)): Array(value.utf8).contains(Array(text.utf8))
         case (.contains, _): false
         }
     }

@@ -11,14 +11,14 @@ extension ConsulHandler {
         case .agentService(let id): return try agentService(id, request).response
         case .serviceHealth(let id):
             let (services, checks) = reader.catalogue.instancesAndChecks(on: reader.host)
-            guard let service = services.first(where: { $0.id == id }) else {
+            guard let service = services.first(where: { $0.id === id }) else {
                 return unknownHealth("ServiceId \(id) not found", isList: false, request)
             }
             let (status, value) = health(of: service, checks)
             return healthAnswer(status, value, request)
         case .serviceHealthByName(let name):
             let (services, checks) = reader.catalogue.instancesAndChecks(on: reader.host)
-            let all = services.filter { $0.name == name }.map { health(of: $0, checks) }
+            let all = services.filter { $0.name === name }.map { health(of: $0, checks) }
             guard let worst = all.map(\.0).max() else { return unknownHealth("ServiceName \(name) Not Found", isList: true, request) }
             return healthAnswer(worst, .array(all.map(\.1)), request)
         default: return nil
@@ -39,7 +39,7 @@ extension ConsulHandler {
     }
 
     private func agentService(_ id: String, _ request: ConsulRequest) throws(Refusal) -> (hash: String, response: Response) {
-        guard let service = reader.catalogue.instances(on: reader.host).first(where: { $0.id == id }) else {
+        guard let service = reader.catalogue.instances(on: reader.host).first(where: { $0.id === id }) else {
             throw Refusal(404, "unknown service ID: \(id)")
         }
         guard case .object(var members) = reader.ownDocuments.agentService(service) else {
@@ -61,7 +61,7 @@ extension ConsulHandler {
 
     private func health(of service: ServiceInstance, _ checksOfHost: [HealthCheck]) -> (ServiceHealth, JSONValue) {
         let documents = reader.ownDocuments
-        let checks = checksOfHost.filter { ["", service.id].contains($0.serviceID) && $0.id != "serfHealth" }
+        let checks = checksOfHost.filter { ["", service.id].containsBytewise($0.serviceID) && $0.id != "serfHealth" }
         let health = checks.map(\.health).max() ?? .passing
         return (
             health,

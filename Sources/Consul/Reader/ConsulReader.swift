@@ -165,7 +165,7 @@ struct ConsulReader: Sendable {
         return { instance in
             if request.onlyConnect, instance.service.details?.fields["Connect"] == nil { return false }
             let own = tags.isEmpty ? [] : instance.service.tags.map { $0.lowercased() }
-            return tags.allSatisfy { !$0.isEmpty && own.contains($0) } && isWanted?(instance.node) ?? true
+            return tags.allSatisfy { !$0.isEmpty && own.containsBytewise($0) } && isWanted?(instance.node) ?? true
         }
     }
 

@@ -1,3 +1,4 @@
+import PatinaCore
 import Synchronization
 
 /// Caches response bodies by catalog index, because most clients send the same queries.
@@ -6,9 +7,9 @@ final class ResponseCache: Sendable {
     private static let pathLimit = 4_096
 
     private struct Contents {
-        var bodies: [String: (index: UInt64, body: [UInt8])] = [:]
+        var bodies: BytewiseDictionary<(index: UInt64, body: [UInt8])> = [:]
         var bytes = 0
-        var paths: Set<String> = []
+        var paths: BytewiseSet = []
     }
 
     private let byteLimit: Int

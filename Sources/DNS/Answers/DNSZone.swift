@@ -185,7 +185,7 @@ struct DNSZone {
             }?.filter { $0.health <= worst }
             return region != nil && found?.isEmpty == true && view.lacksRegions ? nil : found
         }
-        guard let instances = healthy({ $0 == tag }) else { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
+        guard let instances = healthy({ $0 === tag }) else { return .records(DNSAnswer(code: .failure, isAuthoritative: false)) }
         guard !instances.isEmpty else {
             // A tag that contains dots spans several labels, so this name may be a suffix of one.
             let isPart = tag.map { tag in healthy { $0.hasSuffix("." + tag) }?.isEmpty != true } ?? false
@@ -238,13 +238,13 @@ struct DNSZone {
         _ instances: [ServiceView.Instance], _ ttl: UInt32, in zone: DNSName, to answer: inout DNSAnswer
     ) {
         struct Place: Hashable {
-            var node: String
+            @Bytewise var node: String
             var address: ServiceAddress
             var port: Int64
         }
         var known = Set<Place>(minimumCapacity: instances.count)
         // Cached per host, because many instances share one.
-        var hosts: [String: (name: DNSName?, notes: [DNSRecord])] = [:]
+        var hosts: BytewiseDictionary<(name: DNSName?, notes: [DNSRecord])> = [:]
         for instance in instances {
             let (service, node) = (instance.service, instance.node)
             guard known.insert(Place(node: node.name, address: instance.address, port: service.port)).inserted else { continue }

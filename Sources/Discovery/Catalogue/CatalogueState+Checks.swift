@@ -38,7 +38,7 @@ extension CatalogueState {
     }
 
     private func checks(on name: String, of serviceID: String, tags: [String]) -> [HealthCheck] {
-        hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0, on: name, tags) } ?? []
+        hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0.wrappedValue, on: name, tags) } ?? []
     }
 
     private func check(_ id: String, on name: String, _ tags: [String]) -> HealthCheck? {

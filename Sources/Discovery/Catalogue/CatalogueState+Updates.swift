@@ -1,9 +1,11 @@
+import PatinaCore
+
 /// Applies updates, and withholds the rows of hosts that have left the cluster or were forgotten.
 extension CatalogueState {
     /// Rows that no answer includes. They are kept, because their host may return.
     struct WithheldRows {
-        var services: [String: ServiceRow] = [:]
-        var checks: [String: Check] = [:]
+        var services: NameTable<ServiceRow> = [:]
+        var checks: NameTable<Check> = [:]
     }
 
     /// Which rows of a host are withheld.
@@ -43,7 +45,7 @@ extension CatalogueState {
         }
     }
 
-    private var namesWithRows: Set<String> { Set(hosts.keys).union(withheld.keys) }
+    private var namesWithRows: [String] { hosts.keys + withheld.keys.filter { hosts[$0] == nil } }
 
     mutating func apply(_ update: CatalogueUpdate) {
         var update = update
@@ -52,19 +54,19 @@ extension CatalogueState {
         // unordered: the rows that are added for these hosts are sorted below.
         let before = concernsHosts ? namesWithRows.map { (name: $0, withholding: withholding(on: $0)) } : []
         if update.isComplete {
-            for name in claims { update.claims.addIfAbsent(false, for: name) }
+            for name in claims.sorted() { update.claims.addIfAbsent(false, for: name) }
             for key in details.keys { update.details.addIfAbsent(nil, for: key) }
             for (name, host) in hosts where host.record != nil { update.records.addIfAbsent(nil, for: name) }
         }
         // The order decides the indexes.
-        func rank(_ key: RecordDetails.Key) -> (String, String, String) { (key.node, key.id, key.kind.rawValue) }
+        func rank(_ key: RecordDetails.Key) -> (Place, String) { (Place(node: key.node, id: key.id), key.kind.rawValue) }
         for (key, new) in update.details.sorted(by: { rank($0.key) < rank($1.key) }) { setDetails(key, new) }
-        for (name, isClaimed) in update.claims.sorted(by: { $0.key < $1.key }) { setClaim(name, isClaimed) }
-        for (name, record) in update.records.sorted(by: { $0.key < $1.key }) { setRecord(name, record) }
+        for (name, isClaimed) in update.claims.sortedEntries { setClaim(name, isClaimed) }
+        for (name, record) in update.records.sortedEntries { setRecord(name, record) }
         if let members = update.members { setMembers(members) }
         if update.knowsMembers { membersAreKnown() }
         for (name, old) in before where update.isComplete || withholding(on: name) != old { addRows(of: name, to: &update) }
-        for name in Set(update.services.keys.lazy.map(\.node)) { addDependentChecks(of: name, to: &update) }
+        for name in BytewiseSet(update.services.keys.lazy.map(\.node)).sorted() { addDependentChecks(of: name, to: &update) }
         // In ascending order, most rows are appended to their lists.
         for (place, row) in update.services.sorted(by: { $0.key < $1.key }) {
             let isWithheld = row.map { withholding(on: place.node).covers($0.source) } ?? false

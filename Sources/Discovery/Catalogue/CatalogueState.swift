@@ -27,10 +27,10 @@ struct CatalogueState {
 
     /// Everything recorded under one host name.
     struct Host {
-        var services: [String: ServiceRow] = [:]
-        var checks: [String: Check] = [:]
+        var services: NameTable<ServiceRow> = [:]
+        var checks: NameTable<Check> = [:]
         /// Sorted check IDs by service ID. Host-level checks are under the empty ID.
-        var checksOfServices: [String: [String]] = [:]
+        var checksOfServices: NameTable<[Bytewise<String>]> = [:]
         var member: ServiceNode.MemberFacts?
         /// The host's row in `consul_nodes`.
         var record: NodeRecord?
@@ -43,16 +43,16 @@ struct CatalogueState {
     }
 
     struct NodeRecord: Hashable {
-        var address: String
+        @Bytewise var address: String
         var meta: [MetaEntry]
         var details: RecordDetails?
     }
 
     struct Place: Hashable, Comparable {
-        var node: String
-        var id: String
+        @Bytewise var node: String
+        @Bytewise var id: String
 
-        static func < (left: Place, right: Place) -> Bool { (left.node, left.id) < (right.node, right.id) }
+        static func < (left: Place, right: Place) -> Bool { (left._node, left._id) < (right._node, right._id) }
     }
 
     struct Service {
@@ -62,28 +62,28 @@ struct CatalogueState {
         var view: ServiceView?
         var tags: [String]?
         /// Hosts that have changed since the view was computed.
-        var changedHosts: Set<String> = []
+        var changedHosts: BytewiseSet = []
     }
 
-    private(set) var hosts: [String: Host] = [:]
-    var withheld: [String: WithheldRows] = [:]
+    private(set) var hosts: NameTable<Host> = [:]
+    var withheld: NameTable<WithheldRows> = [:]
     /// The host names with an `AgentClaim`.
-    private(set) var claims: Set<String> = []
+    private(set) var claims: BytewiseSet = []
     /// All rows of `consul_details`, including those that belong to no record.
     var details: [RecordDetails.Key: RecordDetails] = [:]
     /// Keyed by lower-case name.
-    private(set) var services: [String: Service] = [:]
+    private(set) var services: NameTable<Service> = [:]
     /// The sorted checks of services, keyed by the lower-case service name in their rows.
-    private(set) var namedChecks: [String: [Place]] = [:]
+    private(set) var namedChecks: NameTable<[Place]> = [:]
     /// Maps lower-case host names to their actual spelling.
-    private var folded: [String: String] = [:]
+    private var folded: NameTable<String> = [:]
     /// Sorted instances that have their own address, keyed by that address.
     private var ownAddresses: [Address: [Place]] = [:]
     /// Hosts by address, computed on demand.
     private var hostAddresses: [Address: String]?
     private var viewCount = 0
     /// The hosts whose standing has a doubt.
-    private var doubted: Set<String> = []
+    private var doubted: BytewiseSet = []
     /// The index of the latest change.
     private(set) var index: UInt64
     private var topics: TopicIndexes
@@ -125,7 +125,7 @@ struct CatalogueState {
         touch(.node(place.node.lowercased()))
         // Checks are listed with the tags of their service.
         if !place.id.isEmpty, old.map({ Self.cell(1, of: $0) }) != cells.map({ Self.cell(1, of: $0) }) {
-            touchChecks(hosts[place.node]?.checksOfServices[place.id] ?? [], on: place.node)
+            touchChecks(hosts[place.node]?.checksOfServices[place.id]?.map(\.wrappedValue) ?? [], on: place.node)
         }
         let oldName = old.map(Self.serviceKey)
         let newName = cells.map(Self.serviceKey)
@@ -135,9 +135,9 @@ struct CatalogueState {
                 indexes: RecordIndexes(changing: row?.indexes, at: index))
         }
         setOwnAddress(of: place, old.flatMap(Self.ownAddress), cells.flatMap(Self.ownAddress))
-        if let oldName, oldName != newName { remove(place, from: oldName) }
+        if let oldName, oldName !== newName { remove(place, from: oldName) }
         if let newName {
-            if oldName != newName { add(place, to: newName) }
+            if oldName !== newName { add(place, to: newName) }
             touchInstances(newName, on: place.node)
         }
         forgetIfEmpty(place.node)
@@ -150,7 +150,7 @@ struct CatalogueState {
         if let new = check {
             check?.details = attachedDetails(of: .check, at: place, [.integer(new.updatedAt), .string(Self.cell(1, of: new.cells).name)])
         }
-        guard old?.cells != check?.cells || old?.serviceID != check?.serviceID || old?.details != check?.details else {
+        guard old?.cells != check?.cells || old?.serviceID !== check?.serviceID || old?.details != check?.details else {
             guard let check else { return }
             hosts[place.node]?.checks[place.id]?.updatedAt = check.updatedAt
             hosts[place.node]?.checks[place.id]?.source = check.source
@@ -161,16 +161,16 @@ struct CatalogueState {
         touchChecks(on: place.node)
         setServiceName(ofCheck: place, old.map { Self.serviceKey($0.cells) }, check.map { Self.serviceKey($0.cells) })
         hosts[place.node, default: Host()].checks[place.id] = check
-        if let old, old.serviceID != check?.serviceID {
-            hosts[place.node]?.checksOfServices[old.serviceID]?.removeAll { $0 == place.id }
+        if let old, old.serviceID !== check?.serviceID {
+            hosts[place.node]?.checksOfServices[old.serviceID]?.removeAll { $0 == Bytewise(place.id) }
             if hosts[place.node]?.checksOfServices[old.serviceID]?.isEmpty == true {
                 hosts[place.node]?.checksOfServices[old.serviceID] = nil
             }
             touchHealth(of: old.serviceID, on: place.node)
         }
         if let check {
-            if old?.serviceID != check.serviceID {
-                hosts[place.node]?.checksOfServices[check.serviceID, default: []].insertInOrder(place.id)
+            if old?.serviceID !== check.serviceID {
+                hosts[place.node]?.checksOfServices[check.serviceID, default: []].insertInOrder(Bytewise(place.id))
             }
             touchHealth(of: check.serviceID, on: place.node)
         }
@@ -178,10 +178,13 @@ struct CatalogueState {
     }
 
     /// Replaces all known members.
-    mutating func setMembers(_ members: [String: ServiceNode.MemberFacts]) {
+    mutating func setMembers(_ members: NameTable<ServiceNode.MemberFacts>) {
         // The order decides the indexes.
-        let gone = hosts.filter { $1.member != nil && members[$0] == nil }.keys.sorted()
-        for name in gone + members.filter({ hosts[$0]?.member != $1 }).keys.sorted() { setNode(name) { $0.member = members[name] } }
+        let gone = hosts.filter { $1.member != nil && members[$0] == nil }
+        let changed = members.filter { hosts[$0]?.member != $1 }
+        for name in BytewiseSet(gone.map(\.key)).sorted() + BytewiseSet(changed.map(\.key)).sorted() {
+            setNode(name) { $0.member = members[name] }
+        }
     }
 
     /// - Parameter record: the host's row of `consul_nodes`; nil when it is gone.
@@ -192,7 +195,9 @@ struct CatalogueState {
     }
 
     mutating func setClaim(_ name: String, _ isClaimed: Bool) {
-        guard isClaimed ? claims.insert(name).inserted : claims.remove(name) != nil, !knowsMembers else { return }
+        guard claims.contains(name) != isClaimed else { return }
+        if isClaimed { claims.insert(name) } else { claims.remove(name) }
+        guard !knowsMembers else { return }
         // See `ServiceNode.awaitsAgent`.
         index += 1
         touchHealth(of: "", on: name)
@@ -212,9 +217,11 @@ struct CatalogueState {
             if old?.record != new.record || old?.member?.isSameNode(as: new.member) != true && old?.member != new.member {
                 hosts[name]?.indexes = RecordIndexes(changing: old?.indexes, at: index)
                 // The lists of instances include the host's address.
-                for service in Set(new.services.values.map { Self.serviceKey($0.cells) }) { touchInstances(service, on: name) }
+                for service in BytewiseSet(new.services.values.map { Self.serviceKey($0.cells) }).sorted() {
+                    touchInstances(service, on: name)
+                }
                 // Checks can be selected by their host's metadata.
-                touchChecks(Array(new.checks.keys), on: name)
+                touchChecks(new.checks.keys, on: name)
             }
             if Self.isChange(old?.member, new.member) {
                 hosts[name]?.presenceIndexes = RecordIndexes(changing: old?.presenceIndexes, at: index)
@@ -253,7 +260,7 @@ struct CatalogueState {
             if folded[key] == nil { folded[key] = name }
         } else {
             hosts[name] = nil
-            if folded[key] == name { folded[key] = hosts.keys.filter { $0.lowercased() == key }.min() }
+            if folded[key] === name { folded[key] = hosts.keys.filter { $0.lowercased() === key }.min { Bytewise($0) < Bytewise($1) } }
             if folded[key] == nil { for topic in [CatalogueTopic.node(key), .nodeChecks(key)] { topics.retire(topic, at: index) } }
         }
     }
@@ -301,7 +308,7 @@ struct CatalogueState {
             namedChecks[new, default: []].insertInOrder(place)
             touch(.serviceChecks(new))
         }
-        guard let old, !old.isEmpty, old != new else { return }
+        guard let old, !old.isEmpty, old !== new else { return }
         namedChecks[old]?.removeInOrder(place)
         touch(.serviceChecks(old))
         guard namedChecks[old]?.isEmpty == true else { return }
@@ -340,7 +347,7 @@ struct CatalogueState {
     private mutating func touchHealth(of id: String, on name: String, isChange: Bool = true) {
         guard let host = hosts[name] else { return }
         if id.isEmpty {
-            for service in Set(host.services.values.map { Self.serviceKey($0.cells) }) {
+            for service in BytewiseSet(host.services.values.map { Self.serviceKey($0.cells) }).sorted() {
                 touchHealth(service, on: name, isChange: isChange)
             }
         } else if let cells = host.services[id]?.cells {
@@ -377,8 +384,8 @@ struct CatalogueState {
         var next = 0
         return service.places.compactMap { place in
             // Both lists are sorted by host and ID.
-            while next < known.count, (known[next].service.node, known[next].service.id) < (place.node, place.id) { next += 1 }
-            if next < known.count, known[next].service.id == place.id, known[next].service.node == place.node,
+            while next < known.count, Place(node: known[next].service.node, id: known[next].service.id) < place { next += 1 }
+            if next < known.count, known[next].service.id === place.id, known[next].service.node === place.node,
                 !service.changedHosts.contains(place.node)
             {
                 return known[next]
@@ -389,7 +396,7 @@ struct CatalogueState {
 
     /// The service's name as its first instance spells it, and the tags of all instances.
     func summary(of service: Service) -> (name: String, tags: [String])? {
-        var (name, tags, known) = (nil as String?, [] as [String], Set<String>())
+        var (name, tags, known) = (nil as String?, [] as [String], BytewiseSet())
         for place in service.places {
             guard let cells = hosts[place.node]?.services[place.id]?.cells else { continue }
             var reader = ByteReader(cells)
@@ -415,7 +422,7 @@ struct CatalogueState {
     mutating func owner(of address: Address) -> ServiceCatalogue.AddressOwner? {
         if hostAddresses == nil {
             var found: [Address: String] = [:]
-            for name in hosts.keys.sorted(by: >) where hosts[name]?.isNode == true {
+            for name in hosts.sortedKeys.reversed() where hosts[name]?.isNode == true {
                 if case .ip(let address) = ServiceAddress(node(name).address) { found[address] = name }
             }
             hostAddresses = found

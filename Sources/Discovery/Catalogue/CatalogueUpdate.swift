@@ -7,14 +7,14 @@ struct CatalogueUpdate: Sendable {
 
     var services: [Place: CatalogueState.ServiceRow?] = [:]
     var checks: [Place: CatalogueState.Check?] = [:]
-    var records: [String: CatalogueState.NodeRecord?] = [:]
+    var records: NameTable<CatalogueState.NodeRecord?> = [:]
     var details: [RecordDetails.Key: RecordDetails?] = [:]
     /// Whether a host name has an `AgentClaim`.
-    var claims: [String: Bool] = [:]
+    var claims: NameTable<Bool> = [:]
     /// The update has all rows of the tables above, so any other row is deleted.
     var isComplete = false
     /// All members, or nil if they are unchanged.
-    var members: [String: ServiceNode.MemberFacts]?
+    var members: NameTable<ServiceNode.MemberFacts>?
     /// From now on, a host that no member advertises counts as absent.
     var knowsMembers = false
 
@@ -57,7 +57,7 @@ struct CatalogueUpdate: Sendable {
             guard left.state.isPresent == right.state.isPresent else { return left.state.isPresent }
             return left.state.isPresent || left.since == right.since ? left.record.actor < right.record.actor : left.since > right.since
         }
-        let named = Dictionary(hosts.compactMap { host in host.name.map { ($0, host) } }) { precedes($0, $1) ? $0 : $1 }
+        let named = NameTable(hosts.compactMap { host in host.name.map { ($0, host) } }) { precedes($0, $1) ? $0 : $1 }
         members = named.mapValues { host in
             var facts = ServiceNode.MemberFacts(
                 actor: host.record.actor, address: host.record.address, region: host.region, isPresent: host.state.isPresent,

@@ -31,6 +31,11 @@ package struct DetailFields: Hashable, Sendable {
     }
 
     package var isEmpty: Bool { members.isEmpty }
+    /// `JSONValue` alone takes texts in different Unicode normalization forms as equal.
+    package static func == (left: Self, right: Self) -> Bool {
+        left.members == right.members && JSONValue.object(left.members).json() == JSONValue.object(right.members).json()
+    }
+
     package subscript(key: String) -> JSONValue? { members.first { $0.key == key }?.value }
 
     /// True for a check of which only the type and the timing are known. Nearly every check has them, and no client depends on them.

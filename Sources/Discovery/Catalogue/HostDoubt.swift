@@ -72,10 +72,10 @@ extension CatalogueState {
     ///
     /// - Parameter known: caches `healthyPlaces` across the hosts of one list.
     /// - Returns: nil if the health of an instance is unknown because of this node. A single faulty host does not fail the whole list.
-    mutating func served(_ checks: [HealthCheck], on name: String, known: inout [String: Set<Place>?]) -> [HealthCheck]? {
+    mutating func served(_ checks: [HealthCheck], on name: String, known: inout BytewiseDictionary<Set<Place>?>) -> [HealthCheck]? {
         guard let host = hosts[name], let doubt = host.member?.standing.doubt else { return checks }
         var (isAnyServed, omitted) = (false, [HealthCheck]())
-        for id in host.services.keys.sorted() {
+        for id in host.services.sortedKeys {
             let place = Place(node: name, id: id)
             guard let service = instance(place), case let key = service.name.lowercased() else { continue }
             let served = known[key] ?? healthyPlaces(of: key)

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaJSON
 
 /// The prepared queries of the cluster: the rows of `consul_queries`, parsed.
@@ -20,10 +21,10 @@ package struct PreparedQuerySet: Sendable {
     static let definitionBytes = 16 << 10
 
     /// By lower-case name.
-    private var entries: [String: Entry] = [:]
+    private var entries: NameTable<Entry> = [:]
     /// Rows that were written with SQL or by a later release and cannot be parsed. Their names give an error, not another query's result.
-    private var unreadable: [String: PreparedQueryError] = [:]
-    private var namesByID: [String: String] = [:]
+    private var unreadable: NameTable<PreparedQueryError> = [:]
+    private var namesByID: NameTable<String> = [:]
     /// The names of the templates, longest first.
     private var prefixes: [String] = []
 
@@ -32,8 +33,8 @@ package struct PreparedQuerySet: Sendable {
     /// - Parameters:
     ///   - rows: definitions by name.
     ///   - index: for the definitions that differ from those in `previous`.
-    init(_ rows: [String: [UInt8]], after previous: PreparedQuerySet, index: UInt64) {
-        for (key, json) in rows.sorted(by: { $0.key < $1.key }) {
+    init(_ rows: NameTable<[UInt8]>, after previous: PreparedQuerySet, index: UInt64) {
+        for (key, json) in rows.sortedEntries {
             do throws(PreparedQueryError) {
                 var entry = previous.entries[key]
                 if entry?.json != json { entry = try Self.parse(json, key: key, previous, index) }
@@ -54,7 +55,7 @@ package struct PreparedQuerySet: Sendable {
             throw PreparedQueryError(.invalid, "the definition must be JSON of at most \(definitionBytes) bytes")
         }
         let query = try PreparedQuery(document)
-        guard query.name.lowercased() == key, !query.id.isEmpty else {
+        guard query.name.lowercased() === key, !query.id.isEmpty else {
             throw PreparedQueryError(.invalid, "the definition needs an ID, and the row's name must be its Name in lower case")
         }
         return Entry(
@@ -70,7 +71,7 @@ package struct PreparedQuerySet: Sendable {
     package func entry(id: String) -> Entry? { namesByID[id.lowercased()].flatMap { entries[$0] } }
 
     /// The keys of the rows with this ID. There are several after two hosts have renamed a query at the same time.
-    func keys(ofID id: String) -> [String] { entries.values.filter { $0.query.id.lowercased() == id.lowercased() }.map(\.key) }
+    func keys(ofID id: String) -> [String] { entries.values.filter { $0.query.id.lowercased() === id.lowercased() }.map(\.key) }
 
     /// Whether a name that ends with these DNS labels may exist.
     ///

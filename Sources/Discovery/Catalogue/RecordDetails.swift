@@ -10,12 +10,16 @@ package final class RecordDetails: Hashable, Sendable {
     package enum Kind: String, Sendable { case node, service, check }
 
     package struct Key: Hashable, Sendable {
-        package var node: String
+        @Bytewise package var node: String
         package var kind: Kind
         /// Empty for a host.
-        package var id: String
+        @Bytewise package var id: String
 
-        package init(node: String, kind: Kind, id: String) { (self.node, self.kind, self.id) = (node, kind, id) }
+        package init(node: String, kind: Kind, id: String) {
+            self.node = node
+            self.kind = kind
+            self.id = id
+        }
 
         /// Reads the first three columns. Returns nil for a kind of a later release.
         package init?(_ row: [Value]) {

@@ -110,7 +110,7 @@ public final class ServiceCatalogue: Sendable {
         guard version != before else { return views }
         // The first pass has cached the views of the unchanged services.
         var state = snapshot
-        return Array(state.services.keys).compactMap { state.view(of: $0) }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
+        return state.services.keys.compactMap { state.view(of: $0) }.sorted { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }
     }
 
     /// The names of all services, as their instances spell them, each with all of its tags.
@@ -146,7 +146,7 @@ public final class ServiceCatalogue: Sendable {
     /// All hosts, by name.
     public func nodes() -> [ServiceNode] {
         let state = snapshot
-        return state.hosts.filter { $0.value.isNode }.keys.sorted().map { state.node($0) }
+        return state.hosts.sortedEntries.filter(\.value.isNode).map(\.key).map { state.node($0) }
     }
 
     /// Looks up a host case-insensitively.
@@ -162,7 +162,7 @@ public final class ServiceCatalogue: Sendable {
 
     private static func instances(on node: String, _ state: CatalogueState) -> [ServiceInstance] {
         guard let name = state.hostName(node), let host = state.hosts[name] else { return [] }
-        return host.services.keys.sorted().compactMap { state.instance(.init(node: name, id: $0)) }
+        return host.services.sortedKeys.compactMap { state.instance(.init(node: name, id: $0)) }
     }
 
     /// The services and checks of a host as of one moment. Read separately, a service could lack its checks and look healthy.
@@ -186,11 +186,11 @@ public final class ServiceCatalogue: Sendable {
     /// All checks, by host and id.
     public func checks() -> [HealthCheck] {
         let state = snapshot
-        return state.hosts.keys.sorted().flatMap { Self.checks(on: $0, state) }
+        return state.hosts.sortedKeys.flatMap { Self.checks(on: $0, state) }
     }
 
     private static func checks(on node: String, _ state: CatalogueState) -> [HealthCheck] {
-        let services = state.hosts[node]?.checksOfServices.keys.sorted() ?? []
+        let services = state.hosts[node]?.checksOfServices.sortedKeys ?? []
         let checks = services.flatMap { state.checks(on: node, of: $0) } + [state.presence(of: node)].compactMap { $0 }
         return checks.sorted { $0.id < $1.id }
     }
@@ -200,8 +200,8 @@ public final class ServiceCatalogue: Sendable {
     /// - Returns: nil if that health is unknown, because this node is cut off or out of date.
     package func servedChecks(on node: String? = nil) -> [HealthCheck]? {
         var state = snapshot
-        var (checks, known) = ([HealthCheck](), [String: Set<CatalogueState.Place>?]())
-        for name in node.map({ state.hostName($0).map { [$0] } ?? [] }) ?? state.hosts.keys.sorted() {
+        var (checks, known) = ([HealthCheck](), BytewiseDictionary<Set<CatalogueState.Place>?>())
+        for name in node.map({ state.hostName($0).map { [$0] } ?? [] }) ?? state.hosts.sortedKeys {
             guard let served = state.served(Self.checks(on: name, state), on: name, known: &known) else { return nil }
             checks += served
         }

@@ -93,6 +93,9 @@ public struct MetaEntry: Hashable, Sendable {
         self.value = value
     }
 
+    /// Compares the bytes of the keys and of the values.
+    public static func == (left: MetaEntry, right: MetaEntry) -> Bool { left.key === right.key && left.value === right.value }
+
     /// Parses a column that holds a JSON object. Values that are not strings are kept as JSON text.
     static func list(json: [UInt8]) -> [MetaEntry] {
         // Most rows have no metadata.

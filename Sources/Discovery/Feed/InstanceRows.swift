@@ -29,7 +29,7 @@ package struct InstanceRows: ServiceInstanceSource {
         var (rows, isAnyHealthy) = ([[Value]](), false)
         for view in service.map({ catalogue.service($0).map { [$0] } ?? [] }) ?? catalogue.views() {
             let found = view.instances(upTo: worst, isListing: service == nil) {
-                tag == nil || $0.service.tags.contains { $0.lowercased() == tag }
+                tag == nil || $0.service.tags.contains { $0.lowercased() === tag }
             }
             guard let found else { throw .rowsUnavailable("the hosts of a service are in doubt, so its health is unknown") }
             rows += found.map(row)

@@ -8,12 +8,12 @@ package final class PreparedQueryMirror: TableMirror {
     package let keyColumns = ["name"]
     package let valueColumns = ["definition"]
     private let catalogue: ServiceCatalogue
-    private let definitions = Mutex<[String: [UInt8]]>([:])
+    private let definitions = Mutex<NameTable<[UInt8]>>([:])
 
     package init(_ catalogue: ServiceCatalogue) { self.catalogue = catalogue }
 
     package func replace(_ keys: [[Value]]?, with rows: [[Value]]) {
-        let changed = definitions.withLock { known -> [String: [UInt8]]? in
+        let changed = definitions.withLock { known -> NameTable<[UInt8]>? in
             var new = keys == nil ? [:] : known
             for key in keys ?? [] { new[key[0].name] = nil }
             for row in rows { new[row[0].name] = row[1].bytes }

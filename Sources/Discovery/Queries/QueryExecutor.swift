@@ -86,7 +86,7 @@ package struct QueryExecutor: Sendable {
 extension PreparedQuery {
     fileprivate func withoutIgnoredChecks(_ instance: ServiceView.Instance) -> ServiceView.Instance {
         guard !ignoredChecks.isEmpty else { return instance }
-        return ServiceView.Instance(instance.service, on: instance.node, instance.checks.filter { !ignoredChecks.contains($0.id) })
+        return ServiceView.Instance(instance.service, on: instance.node, instance.checks.filter { !ignoredChecks.containsBytewise($0.id) })
     }
 
     /// Applies every filter except health.
@@ -95,7 +95,7 @@ extension PreparedQuery {
         return tags.allSatisfy { tag in
             let isExcluded = tag.hasPrefix("!")
             let wanted = tag.dropFirst(isExcluded ? 1 : 0).lowercased()
-            return instance.service.tags.contains { $0.lowercased() == wanted } != isExcluded
+            return instance.service.tags.contains { $0.lowercased() === wanted } != isExcluded
         }
     }
 }

@@ -61,7 +61,7 @@ extension ServiceRegistry {
     /// a stamp would undo the agent's concurrent writes, such as a failed check or a deregistration.
     private func stamps(on node: String) async throws(RegistryError) -> (host: UInt64, others: UInt64?) {
         let stamp = RowStamp.stamp(milliseconds: backend.wall, tieBreaker: backend.seed())
-        let hasAgent = try await isMember(node) || node == rows.host
+        let hasAgent = try await isMember(node) || node === rows.host
         return (stamp, hasAgent ? nil : stamp)
     }
 
@@ -138,10 +138,10 @@ extension ServiceRegistry {
         guard let health = status.isEmpty ? .critical : ServiceHealth(rawValue: status), health != .maintenance else {
             throw RegistryError("Invalid check status: '\(status)'", .failed)
         }
-        guard text("Node").isEmpty || text("Node").lowercased() == node.lowercased() else {
+        guard text("Node").isEmpty || text("Node").lowercased() === node.lowercased() else {
             throw RegistryError("check node \"\(text("Node"))\" does not match node \"\(node)\"", .failed)
         }
-        var serviceName = serviceID.isEmpty ? "" : service?.id == serviceID ? service?.name : nil
+        var serviceName = serviceID.isEmpty ? "" : service?.id === serviceID ? service?.name : nil
         if serviceName == nil {
             let sql = "SELECT name FROM consul_services WHERE node = ? AND id = ?"
             serviceName = try await select(sql, [.text(node), .text(serviceID)]).first?[0].name

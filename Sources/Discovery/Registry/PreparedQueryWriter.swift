@@ -56,11 +56,11 @@ package struct PreparedQueryWriter: Sendable {
             throw PreparedQueryError(.malformed, "the definition is larger than the limit of \(PreparedQuerySet.definitionBytes) bytes")
         }
         // For a new name, the primary key decides between concurrent requests at this host.
-        let conflict = old.contains(key) ? " ON CONFLICT (name) DO UPDATE SET definition = excluded.definition" : ""
+        let conflict = old.containsBytewise(key) ? " ON CONFLICT (name) DO UPDATE SET definition = excluded.definition" : ""
         let put = Statement(
             "INSERT INTO consul_queries (name, definition) VALUES (?, ?)\(conflict)", .positional([.text(key), .text(json)]))
         do throws(StoreError) {
-            try await registry.writeQueries(old.filter { $0 != key }.map(Self.deletion) + [put])
+            try await registry.writeQueries(old.filter { $0 !== key }.map(Self.deletion) + [put])
         } catch {
             guard error.code == .constraintFailed else { throw error }
             throw PreparedQueryError(

@@ -1,12 +1,13 @@
+import PatinaCore
 import Synchronization
 
 /// The full definitions of this host's services and checks, readable from any thread. The Consul API needs them because the tables store
 /// only some of their fields.
 public final class RegisteredDefinitions: Sendable {
     private struct Contents {
-        var services: [String: ServiceDefinition] = [:]
-        var checks: [String: CheckDefinition] = [:]
-        var outputs: [String: String] = [:]
+        var services: BytewiseDictionary<ServiceDefinition> = [:]
+        var checks: BytewiseDictionary<CheckDefinition> = [:]
+        var outputs: BytewiseDictionary<String> = [:]
     }
 
     private let contents = Mutex(Contents())

@@ -12,7 +12,11 @@ extension ServiceRegistry {
             checkIDs[old.definition.serviceID]?.remove(check.id)
             (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
             new.isRestored = old.isRestored
-            if old.definition == check { new.task = old.task } else { old.task?.cancel() }
+            if old.definition == check, old.definition.document.json() == check.document.json() {
+                new.task = old.task
+            } else {
+                old.task?.cancel()
+            }
         } else {
             new.written = CheckResult(check.status, "")
         }

@@ -11,7 +11,7 @@ extension ServiceRegistry {
         await open()
         await enter(id ?? "")
         defer { leave(id ?? "") }
-        if let id, services[id] == nil { throw RegistryError("Unknown service ID \"\(id)\"", .unknown) }
+        if let id, services[id]?.id !== id { throw RegistryError("Unknown service ID \"\(id)\"", .unknown) }
         let text = reason.isEmpty ? "Maintenance mode is enabled, but no reason was provided. This is a default message." : reason
         let change = isOn ? maintenanceRow(of: id, reason: text) : rows.deletion(ofCheck: Self.maintenance(of: id))
         let copy: JSONValue? = isOn ? .members(("ID", .string(id ?? "")), ("Reason", .string(text))) : nil

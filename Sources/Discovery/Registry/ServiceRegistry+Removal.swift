@@ -14,7 +14,7 @@ extension ServiceRegistry {
     /// - Parameter prunes: also deletes the host's rows now, unless another member has its name.
     package func forceLeave(_ name: String, prunes: Bool) async throws(RegistryError) {
         guard let hosts = await backend.hosts() else { throw RegistryError("shutting down", .failed) }
-        let named = hosts.map(\.member.member).filter { $0.attributes.host == name }
+        let named = hosts.map(\.member.member).filter { $0.attributes.host === name }
         if named.isEmpty, await !backend.hasKnownHost(named: name) {
             throw RegistryError("agent: No node found with name '\(name)'", .failed)
         }
@@ -44,7 +44,7 @@ extension ServiceRegistry {
 
     /// Returns nil if every member with this name is present.
     private func forget(_ name: String, _ hosts: [HostReport], prunes: Bool) async throws(RegistryError) -> [MemberRecord]? {
-        let members = hosts.map(\.member).filter { $0.member.attributes.host == name }
+        let members = hosts.map(\.member).filter { $0.member.attributes.host === name }
         // Right after this agent has restarted, a live member is listed as down until it is heard from.
         let departed = members.filter { !$0.member.state.isPresent && $0.standing != .unheard }.map(\.member)
         guard members.isEmpty || !departed.isEmpty else { return nil }
@@ -102,7 +102,7 @@ extension ServiceRegistry {
         // The protocol's view is asked, because `__patina_members` withholds the name of a successor at first.
         guard let members = await backend.hosts()?.map(\.member.member) else { return }
         let others = members.filter { $0.state.isPresent || !gone.contains($0.record.actor) }
-        guard !others.contains(where: { $0.attributes.host == name || $0.state.isPresent && $0.attributes.isEmpty }) else { return }
+        guard !others.contains(where: { $0.attributes.host === name || $0.state.isPresent && $0.attributes.isEmpty }) else { return }
         try await deleteRows(ofFormerMember: name, where: condition)
     }
 }

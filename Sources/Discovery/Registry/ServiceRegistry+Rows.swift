@@ -77,6 +77,8 @@ extension ServiceRegistry {
         while let batch = try await batches.next() {
             for row in batch {
                 let id = row[1].name
+                // A row whose ID has another Unicode normalization form is not this registration's.
+                if let service = services[id], service.id !== id { continue }
                 missing.remove(id)
                 if var service = services[id] {
                     let tags = service.details["EnableTagOverride"] == nil ? nil : CatalogueState.tags(row[3])
@@ -97,6 +99,7 @@ extension ServiceRegistry {
         while let batch = try await batches.next() {
             for row in batch {
                 let id = row[1].name
+                if let check = checks[id], check.definition.id !== id { continue }
                 missing.remove(id)
                 if isMaintenance(id, of: row[2].name) { undrained.remove(row[2].name) }
                 // A result from before the restart stays valid until the check runs again.

@@ -237,7 +237,7 @@ public actor ServiceRegistry {
         await open()
         await enter(check.serviceID)
         defer { leave(check.serviceID) }
-        guard check.serviceID.isEmpty || services[check.serviceID] != nil else {
+        guard check.serviceID.isEmpty || services[check.serviceID]?.id === check.serviceID else {
             throw RegistryError("ServiceID \"\(check.serviceID)\" does not exist", .unknown)
         }
         try await carryOut(Change(checks: [check], kind: registrar == .owner ? .ownCheck : .check))
@@ -271,7 +271,7 @@ public actor ServiceRegistry {
     }
 
     private func known(_ id: String) throws(RegistryError) {
-        guard checks[id] != nil else {
+        guard checks[id]?.definition.id === id else {
             throw RegistryError("Unknown check ID \"\(id)\". Ensure that the check ID is passed, not the check name.", .unknown)
         }
     }
@@ -292,6 +292,10 @@ public actor ServiceRegistry {
     private func carryOut(_ change: Change) async throws(RegistryError) {
         guard checks.count + change.checks.count(where: { checks[$0.id] == nil }) <= Limits.checks else {
             throw RegistryError("more than \(Limits.checks) checks are registered here")
+        }
+        let ids = change.checks.map(\.id) + change.checks.compactMap { checks[$0.id]?.definition.id }
+        guard Set(ids).count == BytewiseSet(ids).count else {
+            throw RegistryError("a check with this ID in another Unicode normalization form is registered here: use that form")
         }
         let results = change.checks.compactMap { check in checks[check.id].map { (id: check.id, result: $0.result) } }
         try await write(rows(of: change), after: entries(of: change))
@@ -324,7 +328,7 @@ public actor ServiceRegistry {
             let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
             changed.append(rows.put(service).with(hasDetails ? service.details : nil))
             // The rows of its remaining checks contain the service name too.
-            if let old = services[service.id], old.name != service.name {
+            if let old = services[service.id], old.name !== service.name {
                 let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id) + change.replaced).sorted()
                 for check in others.compactMap({ checks[$0] }) {
                     changed.append(rows.put(check.definition, of: service.name, check.result, keepsResult: check.isInherited))

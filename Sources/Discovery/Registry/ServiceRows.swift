@@ -39,7 +39,7 @@ struct ServiceRowChange: Sendable {
     /// - Parameter row: as returned by the query of a keyed table, whose columns are in the order of the statement's parameters.
     func matches(_ row: [Value]) -> Bool {
         guard case .positional(let values) = statement.parameters else { return false }
-        return values.count >= row.count && zip(values, row.dropLast()).allSatisfy { $0.name == $1.name }
+        return values.count >= row.count && zip(values, row.dropLast()).allSatisfy { $0.name === $1.name }
     }
 }
 

@@ -21,6 +21,7 @@ package struct Translator {
     package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
         let translation = Translation(scope: scope, context: context, parameterTypes: parameterTypes?.map { $0.oid == 0 ? .unknown : $0 })
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
+        translation.emitter.allowsSubqueries = true
         let writes = WriteStages(translation)
         translation.commonWrites = writes
         let parts = try parts(of: statement, translation)
@@ -47,6 +48,7 @@ package struct Translator {
         result.readsCatalog = !translation.catalogUses.isEmpty
         result.volatileFunctions = translation.volatileFunctions.withoutRepeats
         result.planningError = translation.planningError
+        result.constantGrowth = translation.constantGrowth
         result.functions = translation.emitter.functions
         return result
     }

@@ -52,7 +52,12 @@ import Testing
 
     @Test func aLongMatchCanBeCancelled() {
         let context = FunctionContext()
-        context.checkInterrupt = { throw PostgresError("57014", "canceled") }
+        // The first check precedes the call.
+        var checks = 0
+        context.checkInterrupt = {
+            checks += 1
+            if checks > 1 { throw PostgresError("57014", "canceled") }
+        }
         #expect(call("regexp_match", String(repeating: "a", count: 1000), "(a|aa){50}b", context: context) == "57014")
     }
 

@@ -161,7 +161,7 @@ final class ServiceJournal: Sendable {
             // unordered: the parameter is an array.
             for (key, value) in entries {
                 let (old, new) = (contents.entries[key], value?.json())
-                guard old?.json() != new?.json() else { continue }
+                guard old != new else { continue }
                 previous.insert((key, old.flatMap { try? JSONValue(json: $0) }), at: 0)
                 changed.append((key, value))
                 contents.entries[key] = new

@@ -102,10 +102,14 @@ extension PostgresSession {
         var column: String?
         do {
             return try decoder.next().map { fields in
-                try zip(fields, columns).map { field, target in
-                    column = target.name
-                    let value = try decode(field, as: target.type.base, isBinary: isBinary)
-                    return value == .null || target.type.typmod < 0 ? value : try target.type.fit(value)
+                try FunctionMeter.scope(context) {
+                    try zip(fields, columns).map { field, target in
+                        column = target.name
+                        let value = try decode(field, as: target.type.base, isBinary: isBinary)
+                        let fitted = value == .null || target.type.typmod < 0 ? value : try target.type.fit(value)
+                        try FunctionMeter.charge(fitted.heldBytes)
+                        return fitted
+                    }
                 }
             }
         } catch var error as PostgresError {

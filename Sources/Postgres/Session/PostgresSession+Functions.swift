@@ -70,7 +70,7 @@ extension PostgresSession {
             return void
         }
         library.addRows("pg_listening_channels() text stable") { call in
-            ((call.context.session as? PostgresSession)?.channels.keys.sorted() ?? []).map { [.text($0)] }
+            ((call.context.session as? PostgresSession)?.channels.sortedKeys ?? []).map { [.text($0)] }
         }
         add("pg_cancel_backend(int4) bool volatile", to: &library) { session, call in
             try session.signal(try call.integer(0)) { $0.cancel() }

@@ -15,7 +15,7 @@ extension PostgresSession {
             case .notify, .unlisten: false
             }
         }
-        guard channels.count + pending < PostgresLimits.channels else {
+        guard channels.sortedKeys.count + pending < PostgresLimits.channels else {
             throw PostgresError("54000", "a session may listen on \(PostgresLimits.channels) channels")
         }
         // A table that is hidden from the token is an ordinary channel, like a name that no table has.
@@ -78,7 +78,7 @@ extension PostgresSession {
 
     /// - Parameter channel: nil for all.
     func stopListening(on channel: String?) {
-        for name in channel.map({ [$0] }) ?? Array(channels.keys) {
+        for name in channel.map({ [$0] }) ?? channels.sortedKeys {
             channels.removeValue(forKey: name)
             shared.setListening(false, on: name, control)
         }

@@ -99,6 +99,10 @@ extension PostgresSession {
         let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
         plan.migrations = scopeMigrations
+        if translated.constantGrowth > PostgresLimits.cachedTextBytes {
+            plan.constantCharge = SessionCharge(shared.memory)
+            try plan.constantCharge?.set(translated.constantGrowth, for: "the constants of a statement")
+        }
         return plan
     }
 

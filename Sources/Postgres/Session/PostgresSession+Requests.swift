@@ -29,7 +29,11 @@ extension PostgresSession {
     /// Runs one step of a request, which a cancel request or `statement_timeout` can interrupt.
     private func timed<Result>(_ body: () throws -> Result) rethrows -> Result {
         control.beginStatement(timeout: variables.effective.statementTimeout)
-        defer { control.endStatement() }
+        defer {
+            control.endStatement()
+            // A write has returned all its rows by now, so its state would only hold memory.
+            context.write = WriteState()
+        }
         return try body()
     }
 
@@ -141,9 +145,16 @@ extension PostgresSession {
         let plan = try currentPlan(of: query, named: request.statement)
         var parameters: [Value] = []
         parameters.reserveCapacity(request.parameters.count)
+        let charge = SessionCharge(shared.memory, allowance: request.portal.isEmpty ? SessionCharge.allowance : 0)
+        var parameterBytes = 1_024
+        try charge.set(parameterBytes, for: "a portal")
         for (index, bytes) in request.parameters.enumerated() {
             let isBinary = request.parameterFormats.isBinary(index)
-            parameters.append(try decode(bytes.map(Array.init), as: query.parameterTypes[index], isBinary: isBinary))
+            let value = try decode(bytes.map(Array.init), as: query.parameterTypes[index], isBinary: isBinary)
+            // A value can be far larger than its text, so the size of the message is no limit.
+            parameterBytes += value.heldBytes
+            try charge.set(parameterBytes, for: "a portal")
+            parameters.append(value)
         }
         let columns = plan == nil ? try columns(of: query.statement, nil) : query.columns
         if let columns, !request.resultFormats.fit(columns.count) {
@@ -151,10 +162,7 @@ extension PostgresSession {
                 "bind message has \(request.resultFormats.count) result formats but query has \(columns.count) columns")
         }
         let portal = Portal(query.statement, plan: plan, parameters: parameters, columns: columns, formats: request.resultFormats)
-        if !request.portal.isEmpty {
-            portal.charge = SessionCharge(shared.memory)
-            try portal.charge?.set(parameters.memoryBytes + 1_024, for: "a portal")
-        }
+        portal.charge = charge
         portal.statementCharge = query.charge
         try add(portal, as: request.portal)
         output.send(.bindComplete)

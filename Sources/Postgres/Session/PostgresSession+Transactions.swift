@@ -184,7 +184,7 @@ extension PostgresSession {
     }
 
     private func savepoint(named name: String) throws -> Int {
-        guard let index = transaction.savepoints.lastIndex(where: { $0.name == name }) else {
+        guard let index = transaction.savepoints.lastIndex(where: { $0.name === name }) else {
             throw PostgresError("3B001", "savepoint \"\(name)\" does not exist")
         }
         return index

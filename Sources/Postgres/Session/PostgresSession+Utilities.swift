@@ -45,13 +45,13 @@ extension PostgresSession {
 
     /// The value that SHOW reports; nil for an unknown setting.
     func setting(_ name: String) -> String? {
-        let key = name.lowercased()
+        let key = folded(name)
         return characteristic(key) ?? variables[key]
     }
 
     /// - Parameter value: nil for the default.
     func set(_ name: String, to value: String?, isLocal: Bool) throws {
-        let key = name.lowercased()
+        let key = folded(name)
         guard characteristic(key) != nil, let variable = SessionVariable.named(key) else {
             return try changeVariables { try $0.set(name, to: value, isLocal: isLocal) }
         }
@@ -162,7 +162,7 @@ extension PostgresSession {
         guard !plan.usesTables, let row = try run(plan, []).rows?.next(), let columns = plan.columns, row.count == types.count,
             columns.count == types.count
         else { throw PostgresError("0A000", "cannot use a subquery or a set in an EXECUTE parameter") }
-        return try types.indices.map { index in
+        func assign(_ index: Int) throws -> Value {
             let isLiteral = arguments[index].kind == "A_Const" && columns[index].type == .text
             switch FunctionLibrary.cast(from: isLiteral ? .unknown : columns[index].type, to: types[index], .assignment) {
             case .unchanged?: return row[index]
@@ -173,11 +173,12 @@ extension PostgresSession {
                 )
             }
         }
+        return try FunctionMeter.scope(context) { try types.indices.map(assign) }
     }
 
     private func deallocate(_ node: ParseNode) throws -> StatementOutcome {
         guard let name = node.string("name") else {
-            prepared = prepared.filter { $0.key.isEmpty }
+            prepared = prepared.filter { $0.key.wrappedValue.isEmpty }
             return .done("DEALLOCATE ALL")
         }
         _ = try preparedQuery(named: name)

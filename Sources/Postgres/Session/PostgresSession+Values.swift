@@ -7,16 +7,18 @@ extension PostgresSession {
     func decode(_ field: [UInt8]?, as type: PostgresType, isBinary: Bool) throws -> Value {
         guard var bytes = field else { return .null }
         if output.isLatin1, try !isBinary || isText(binary: type) { bytes = Latin1.decode(bytes) }
-        if isBinary { return try type.parse(binary: bytes, context) }
+        if isBinary { return try FunctionMeter.scope(context) { try type.parse(binary: bytes, context) } }
         guard bytes.allSatisfy({ $0 != 0 && $0 < 0x80 }) || (!bytes.contains(0) && String(validating: bytes, as: UTF8.self) != nil) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
         }
-        return try type.parse(text: bytes, context)
+        return try FunctionMeter.scope(context) { try type.parse(text: bytes, context) }
     }
 
     func encode(_ value: Value, as type: PostgresType, isBinary: Bool, isLatin1: Bool) throws -> [UInt8]? {
         if case .null = value { return nil }
-        let bytes = isBinary ? try type.binary(value, context) : try type.text(value, context)
+        let bytes = try FunctionMeter.scope(context, isInterruptible: false) {
+            isBinary ? try type.binary(value, context) : try type.text(value, context)
+        }
         return try isLatin1 && (!isBinary || isText(binary: type)) ? Latin1.encode(bytes) : bytes
     }
 

@@ -29,11 +29,11 @@ final class PostgresSession: @unchecked Sendable {
     private(set) var variables: SessionVariables
     var transaction = TransactionState()
     var requestEnd = RequestEnd.later
-    var prepared: [String: DescribedQuery] = [:]
-    var portals: [String: Portal] = [:]
+    var prepared: [Bytewise<String>: DescribedQuery] = [:]
+    var portals: [Bytewise<String>: Portal] = [:]
     var portalCount = 0
     /// The channels that the session listens on. The value is set for those that are tables.
-    var channels: [String: TableListener?] = [:]
+    var channels: BytewiseDictionary<TableListener?> = [:]
     /// While a statement runs on the writer, how much longer its functions may wait.
     var writerWait: Duration?
     /// The values that ParameterStatus has last reported.
@@ -44,7 +44,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// - Throws: if the startup packet has an invalid setting or an unknown database.
     init(_ control: SessionControl, _ endpoint: PostgresEndpoint, _ shared: SharedSessionState) throws {
-        guard endpoint.databases.isEmpty || endpoint.databases.contains(control.request.database) else {
+        guard endpoint.databases.isEmpty || endpoint.databases.containsBytewise(control.request.database) else {
             throw PostgresError("3D000", "database \"\(control.request.database)\" does not exist")
         }
         (self.control, self.endpoint, self.shared) = (control, endpoint, shared)
@@ -172,7 +172,7 @@ final class PostgresSession: @unchecked Sendable {
     // MARK: Settings
 
     func replaceVariables(with new: SessionVariables) {
-        if new.effective.translationKey != variables.effective.translationKey { planner.settingsChanged() }
+        if new.effective.translationKey !== variables.effective.translationKey { planner.settingsChanged() }
         variables = new
         applyFormats()
         needsReport = true
@@ -196,7 +196,7 @@ final class PostgresSession: @unchecked Sendable {
         needsReport = false
         for variable in SessionVariable.all where variable.isReported {
             let value = variables[variable.name.lowercased()] ?? ""
-            if reported.updateValue(value, forKey: variable.name) != value { output.parameterStatus(variable.name, value) }
+            if reported.updateValue(value, forKey: variable.name) !== value { output.parameterStatus(variable.name, value) }
         }
     }
 }

@@ -1,4 +1,6 @@
+import PatinaCore
 import PatinaPostgresTypes
+import PatinaStore
 
 /// The settings of one session. It is a value, so that a rollback restores it by assignment.
 struct SessionVariables {
@@ -21,16 +23,16 @@ struct SessionVariables {
     }
 
     /// By name in lower case: the values that RESET restores, those of SET, and those of SET LOCAL.
-    private var initial: [String: String]
-    private var session: [String: String] = [:]
-    private var local: [String: String] = [:]
+    private var initial: [Bytewise<String>: String]
+    private var session: [Bytewise<String>: String] = [:]
+    private var local: [Bytewise<String>: String] = [:]
     private(set) var effective = Effective()
 
     /// - Parameters:
     ///   - facts: values that the server determines. They are not checked.
     ///   - requested: the settings of the startup packet.
     init(facts: [String: String], requested: [(name: String, value: String)]) throws {
-        initial = facts
+        initial = Dictionary(uniqueKeysWithValues: facts.map { (Bytewise($0), $1) })
         for (name, value) in requested { try assign(name, value, isLocal: false) }
         initial.merge(session) { $1 }
         session = [:]
@@ -54,7 +56,9 @@ struct SessionVariables {
     }
 
     mutating func resetAll() throws {
-        (session, local) = (session.filter { SessionVariable.named($0.key) == nil && initial[$0.key] == nil }.mapValues { _ in "" }, [:])
+        (session, local) = (
+            session.filter { SessionVariable.named($0.key.wrappedValue) == nil && initial[$0.key] == nil }.mapValues { _ in "" }, [:]
+        )
         try update()
     }
 
@@ -64,7 +68,7 @@ struct SessionVariables {
     }
 
     private mutating func assign(_ name: String, _ text: String?, isLocal: Bool) throws {
-        let key = name.lowercased()
+        let key = folded(name)
         guard key.utf8.count + (text?.utf8.count ?? 0) <= PostgresLimits.settingBytes else {
             throw PostgresError("54000", "a setting may have at most \(PostgresLimits.settingBytes) bytes")
         }
@@ -73,8 +77,8 @@ struct SessionVariables {
             value = try checked(try variable.canonical(text ?? initial[key] ?? variable.defaultValue), of: variable)
         } else {
             guard key.contains("."), !key.hasPrefix("patina.") else { throw Self.unknown(name) }
-            let custom = Set([initial, session, local].flatMap(\.keys).filter { $0.contains(".") })
-            guard custom.contains(key) || custom.count <= PostgresLimits.customSettings else {
+            let custom = Set([initial, session, local].flatMap(\.keys).filter { $0.wrappedValue.contains(".") })
+            guard custom.contains(Bytewise(key)) || custom.count <= PostgresLimits.customSettings else {
                 throw PostgresError("54000", "a session may define at most \(PostgresLimits.customSettings) settings")
             }
             value = text ?? initial[key] ?? ""
@@ -97,7 +101,7 @@ struct SessionVariables {
         case "extra_float_digits": if !(-15...3).contains(Int(value) ?? 0) { throw variable.invalid(value) }
         case "application_name": return String(decoding: value.utf8.prefix(63).map { (32...126).contains($0) ? $0 : 63 }, as: UTF8.self)
         case "role", "session_authorization":
-            guard value == initial["session_authorization"] || value == "none" && variable.name == "role" else {
+            guard value === initial["session_authorization"] || value == "none" && variable.name == "role" else {
                 throw PostgresError("42501", "permission denied to set role \"\(value)\"", hint: "Connect with that token instead.")
             }
         default: break

@@ -9,8 +9,8 @@ import Synchronization
 
 /// A notification for a listening session.
 struct ChannelMessage: Hashable, Sendable {
-    var channel: String
-    var payload: String
+    @Bytewise var channel: String
+    @Bytewise var payload: String
     /// The sender's process ID, or 0 for a change to a table.
     var sender: Int32
 

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaCore
 import PatinaLogging
 import PatinaPostgresCatalog
 import PatinaStore
@@ -26,7 +27,7 @@ final class SharedSessionState: Sendable {
     let transactionNumber = Atomic(wallClockMicroseconds())
     /// By process ID.
     let sessions = Mutex<[Int32: SessionControl]>([:])
-    private let listeners = Mutex<[String: [SessionControl]]>([:])
+    private let listeners = Mutex<BytewiseDictionary<[SessionControl]>>([:])
     private let catalogs = Mutex<[CachedCatalog]>([])
 
     init(
@@ -42,7 +43,11 @@ final class SharedSessionState: Sendable {
     var allSessions: [SessionControl] { sessions.withLock { Array($0.values) }.sorted { $0.key.process < $1.key.process } }
 
     func catalog(of schema: SessionSchema, for rights: Rights?) -> SchemaCatalog {
-        if let known = catalogs.withLock({ $0.last { $0.revision == schema.revision && $0.rights == rights }?.catalog }) { return known }
+        if let known = catalogs.withLock({
+            $0.last { $0.revision == schema.revision && $0.rights == rights && $0.rights?.read.listing === rights?.read.listing }?.catalog
+        }) {
+            return known
+        }
         let catalog = SchemaCatalog(schema.declared)
         catalogs.withLock { catalogs in
             // Revisions grow, and a session keeps the catalog that it still uses.

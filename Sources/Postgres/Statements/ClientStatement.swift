@@ -84,6 +84,8 @@ final class StatementPlan {
     /// The statement calls `nextval` or `setval`.
     var changesSequences = false
     private var functionCount = 0
+    /// For constants that are much larger than their text, because the cache of query texts counts only the text.
+    var constantCharge: SessionCharge?
     /// The tables whose identity columns TRUNCATE restarts.
     var restartedTables: [String] = []
 

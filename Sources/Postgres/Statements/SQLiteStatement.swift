@@ -145,7 +145,7 @@ struct SQLiteStatement {
                 let end = (start + 2..<words.count).first(where: { words[$0] == ")" && depths[$0] == depths[start] + 1 })
             else { continue }
             let alias = word(end + 1) == "as" ? word(end + 2) : word(end + 1)
-            guard alias == name || name.filter({ !$0.isWhitespace }) == folded(texts[start...end].joined()) else { continue }
+            guard alias === name || name.filter({ !$0.isWhitespace }) === folded(texts[start...end].joined()) else { continue }
             if words[start] == "count" { return "INTEGER" }
             // A cast applies only the affinity of its type, so the result of any other one need not be a value of that type.
             let type = StoredType(declared: word(end - 1)).type
@@ -156,7 +156,7 @@ struct SQLiteStatement {
 
     /// Compiles a query against empty tables with the columns of a schema.
     static func describe(_ sql: String, in schema: DeclaredSchema) throws -> [DescribedColumn] {
-        let names = Set(SQLScanner.words(of: Array(sql.utf8)).map(folded))
+        let names = BytewiseSet(SQLScanner.words(of: Array(sql.utf8)).map(folded))
         let connection = try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 1)
         defer { connection.close() }
         for table in schema.visibleTables where names.contains(folded(table.name)) {
@@ -172,7 +172,7 @@ struct SQLiteStatement {
     func parameterTypes(declared: [PostgresType], schema: DeclaredSchema) -> [PostgresType] {
         var types = (0..<parameterCount).map { $0 < declared.count ? declared[$0] : .unknown }
         guard types.contains(.unknown) else { return types }
-        let names = Set(words)
+        let names = BytewiseSet(words)
         let written = writes ? schema.table(named: word(target)) : nil
         let tables = (written.map { [$0] } ?? []) + schema.visibleTables.filter { names.contains(folded($0.name)) }
         let inserted = written.map(insertedColumns) ?? [:]
@@ -237,7 +237,7 @@ struct SQLiteStatement {
     /// Converts a row to the working forms of its columns' types.
     static func load(_ row: [Value], as types: [StoredType?], _ context: FunctionContext) throws -> [Value] {
         guard row.count == types.count else { throw PostgresError("40001", "the schema changed while the query was starting: try again") }
-        return try zip(row, types).map { value, type in
+        func convert(_ value: Value, _ type: StoredType?) throws -> Value {
             if value == .null { return value }
             if let type { return try type.load(value) }
             switch value {
@@ -245,6 +245,13 @@ struct SQLiteStatement {
             case .real: return .text(try PostgresType.float8.text(value, context))
             case .blob: return .text(try PostgresType.bytea.text(value, context))
             case .text, .null: return value
+            }
+        }
+        return try FunctionMeter.scope(context, isInterruptible: false) {
+            try zip(row, types).map { value, type in
+                let loaded = try FunctionMeter.scope { try convert(value, type) }
+                try FunctionMeter.charge(loaded.heldBytes - value.heldBytes)
+                return loaded
             }
         }
     }

@@ -1,10 +1,11 @@
+import PatinaCore
 import PatinaPostgresCatalog
 import PatinaPostgresTypes
 
 /// A session's caches for planning: the statements of recent query texts, and the scope in which it resolves names.
 struct SessionPlanner {
     private struct Text: Hashable {
-        let sql: String
+        @Bytewise var sql: String
         let declaredTypes: [PostgresType]?
     }
 

@@ -1,3 +1,4 @@
+import PatinaCore
 import PatinaPostgresTypes
 
 extension CatalogScope: ObjectNames {
@@ -33,7 +34,7 @@ extension CatalogScope: ObjectNames {
         switch type.name {
         case "regclass": return relationOID(schema: schema, name: name)
         case "regnamespace": return CatalogOID.namespaces.first { $0.name == name }?.oid
-        case "regrole": return session.roles.first { $0.name == name }?.oid
+        case "regrole": return session.roles.first { $0.name === name }?.oid
         case "regcollation": return CatalogOID.collations.first { $0.name == name }?.oid
         case "regproc": return SystemProcedure.byName[name]?.first?.oid
         case "regprocedure":

@@ -26,7 +26,7 @@ extension DDLTranslator {
         // The client is the owner of every object, so it can only confirm that.
         let changes = actions.filter { action in
             guard let owner = action.node("newowner") else { return true }
-            return owner.string("rolename") ?? scope.session.user != scope.session.user
+            return owner.string("rolename") ?? scope.session.user !== scope.session.user
         }
         guard !changes.isEmpty else { return }
         guard plan.tag == "ALTER TABLE" else { throw refusal(of: node) }

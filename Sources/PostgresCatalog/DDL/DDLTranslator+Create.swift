@@ -161,7 +161,7 @@ extension DDLTranslator {
 
     /// Adds the schema to the names of relations, so that a view does not depend on the search path, and returns those names.
     private func qualifyingRelations(in query: String) throws -> (text: String, reads: [String]) {
-        var (relations, commonTables): ([ParseNode], Set<String>) = ([], [])
+        var (relations, commonTables): ([ParseNode], BytewiseSet) = ([], [])
         _ = try ParseTree(query).statements.first?.node.contains { node in
             if let name = node.string("ctename") { commonTables.insert(name) }
             if node.has("relname") { relations.append(node) }
@@ -240,7 +240,7 @@ extension DDLTranslator {
         guard catalog.type(named: name) == nil else { throw PostgresError("42710", "type \"\(name)\" already exists") }
         if node.kind == "CreateEnumStmt" {
             let labels = node.strings("vals")
-            guard Set(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
+            guard BytewiseSet(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
             return createObject(.enumeration, name, annotations: AnnotationKey.list.clause(AnnotationKey.encode(labels)))
         }
         _ = try reserve(name)

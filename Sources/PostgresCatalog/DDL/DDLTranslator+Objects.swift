@@ -106,7 +106,7 @@ extension DDLTranslator {
     private func defaults(calling sequence: CatalogSequence) -> [(table: DeclaredTable, column: String)] {
         let calls = ["", "public."].map { "nextval(\(quotedText($0 + PostgresIdentifier.quoted(sequence.name)))::regclass)" }
         return catalog.tables.flatMap { table in
-            table.columns.filter { calls.contains($0.recordedDefault ?? "") }.map { (table.declared, $0.name) }
+            table.columns.filter { calls.containsBytewise($0.recordedDefault ?? "") }.map { (table.declared, $0.name) }
         }
     }
 

@@ -48,7 +48,7 @@ extension ExpressionAnalyzer {
                 throw failure(
                     "42809", "column notation .\(name) applied to type \(value.type), which is not a composite type", at: value.position)
             }
-            guard let fields = value.fields, let index = fields.firstIndex(where: { $0.name == name }) else {
+            guard let fields = value.fields, let index = fields.firstIndex(where: { $0.name === name }) else {
                 throw failure("42703", "could not identify column \"\(name)\" in record data type", at: value.position)
             }
             value = field(index, of: value, fields)

@@ -145,7 +145,7 @@ extension ExpressionAnalyzer {
             return Term(sql: "(\(try value.key()) IN (SELECT \(emitter.key(item)) FROM \(source)))")
         }
         var function = FunctionLibrary.quantified(comparison, isAll: isAll)
-        (function.function.name, function.function.native) = ("\(name) \(isAll ? "ALL" : "ANY")", nil)
+        (function.function.name, function.function.native) = (TermEmitter.quantifiedName(name, isAll: isAll), nil)
         return Term(calling: function, [value, values])
     }
 }

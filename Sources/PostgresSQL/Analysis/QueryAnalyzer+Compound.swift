@@ -62,7 +62,7 @@ extension QueryAnalyzer {
     /// Makes the queries of a WITH clause visible at this level, and returns their definitions.
     func withClause(_ clause: ParseNode?) throws -> [String] {
         guard let clause else { return [] }
-        var (names, definitions) = (Set<String>(), [String]())
+        var (names, definitions) = (BytewiseSet(), [String]())
         for node in clause.nodes("ctes") {
             try node.allow("ctename", "aliascolnames", "ctematerialized", "ctequery")
             let (name, query) = (node.string("ctename") ?? "", try node.child("ctequery"))

@@ -37,6 +37,7 @@ struct QueryAnalyzer {
             plan = try SimpleSelect(query: self, node: node).plan()
         }
         try limit(&plan, node)
+        plans.postponeVolatileOutputs(&plan)
         plan.commonTables = commonTables + plan.commonTables
         return plan
     }
@@ -114,6 +115,11 @@ struct QueryAnalyzer {
         let count = try rowCount(node.node("limitCount"), clause: "LIMIT", ifNull: -1, code: "2201W")
         // Without an OFFSET, SQLite may merge a subquery into its parent and repeat its volatile calls.
         let hasOffset = offset.constant != .integer(0) || plan.traits.contains(.volatile) || plan.hasVolatileArm
+        if offset.constant != .integer(0), plan.outputs.contains(where: \.term.callsVolatileFunction) {
+            // PostgreSQL also computes the rows that it skips.
+            plans.postponeVolatileOutputs(&plan)
+            plan = plans.wrapping(plan)
+        }
         plan.limit = plans.terms.sql(hasOffset ? " LIMIT \(count) OFFSET \(offset)" : " LIMIT \(count)")
         plan.compound = nil
         if count.constant == .integer(1) { plan.hasAtMostOneRow = true }

@@ -130,6 +130,7 @@ struct SimpleSelect {
     private func adapt(_ plan: inout SelectPlan, isGrouped: Bool) throws {
         func isCorrelated(_ term: Term) -> Bool { term.depths.map { $0.lowerBound < level.depth } ?? false }
         while plan.groups.contains(where: { $0.traits.contains(.set) }) { try joinInnermostSets(&plan, ofGroups: true) }
+        try plans.joinVolatileGroups(&plan)
         let hasSets = plan.traits.contains(.set)
         // SQLite aggregates only if the select list has an aggregate or there is a GROUP BY clause.
         let hidesAggregation = isGrouped && plan.groups.isEmpty && !plan.outputs.contains { $0.term.traits.contains(.aggregate) }

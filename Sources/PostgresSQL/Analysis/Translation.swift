@@ -19,6 +19,9 @@ final class Translation {
     static let maximumCommonTables = 200
     /// PostgreSQL's limit on the entries of a select list.
     static let maximumOutputs = 1_664
+    /// How many bytes the constants of a statement may have beyond their text. A literal such as `1e16000` grows 2,000 times. Calls are
+    /// no longer folded after the first limit, and the statement fails after the second.
+    static let (maximumFoldedGrowth, maximumConstantGrowth) = (1 << 20, 64 << 20)
 
     /// A relation of the system catalogue, and the columns that the statement uses.
     final class CatalogUse {
@@ -59,6 +62,9 @@ final class Translation {
     /// How many constructs that may skip an operand, such as CASE, enclose the expression that is being analysed.
     var conditionalDepth = 0
     var planningError: PostgresError?
+    /// The bytes that parsing and folding have added to the constants.
+    private(set) var constantGrowth = 0
+    private lazy var constantMemory = HeldMemory.make(for: context)
     weak var commonWrites: (any CommonWrites)?
     /// Long lists repeat a few operators, and resolving one compares all its overloads.
     private var operators: [OperatorUse: BoundFunction] = [:]
@@ -96,8 +102,7 @@ final class Translation {
             let (used, rows) = (use.isUsed.indices.filter { use.isUsed[$0] }, use.rows)
             try TermEmitter.checkWidth(used.count, at: nil)
             let source = emitter.rows([]) { call in
-                var iterator = try rows(call.context).makeIterator()
-                return { iterator.next().map { row in used.map { $0 < row.count ? row[$0] : .null } } }
+                try call.rows(rows(call.context).map { row in used.map { $0 < row.count ? row[$0] : Value.null } })
             }
             let columns = (["rowid AS n"] + used.enumerated().map { "c\($0) AS c\($1)" }).joined(separator: ", ")
             return "\(use.sqlName) AS MATERIALIZED (SELECT \(columns) FROM \(source))"
@@ -167,15 +172,36 @@ extension Translation {
         guard case .call(let call) = term.kind, call.function.volatility == .immutable else { return term }
         let values = term.arguments.compactMap(\.constant)
         guard values.count == term.arguments.count else { return term }
+        // A long result, as of `repeat`, would stay in memory with the prepared statement. The meter stops the call before it builds one.
+        let given = values.reduce(32) { $0 + $1.contentLength + 16 }
+        let longest = given + min(4096 + 7 * given, max(0, Self.maximumFoldedGrowth - constantGrowth))
         do {
-            let value = try call.call(values, context)
-            // A long result, as of `repeat`, would stay in memory with the prepared statement.
-            guard value.contentLength <= values.reduce(4096, { $0 + 8 * $1.contentLength + 16 }) else { return term }
+            let value = try FunctionMeter.scope(context, limits: .init(bytes: 128 * (given + 4096))) { try call.call(values, context) }
+            guard value.contentLength <= longest else { return term }
+            try countGrowth(from: given, to: value)
             return Term(value, term.type, at: term.position)
         } catch {
-            if conditionalDepth == 0, planningError == nil { planningError = error as? PostgresError }
+            // The plan may be cached, so it must not keep a timeout or a lack of memory.
+            if conditionalDepth == 0, planningError == nil, !FunctionMeter.raised(error) { planningError = error as? PostgresError }
             return term
         }
+    }
+
+    /// Parses a literal.
+    func constant(_ text: [UInt8], as type: PostgresType) throws -> Value {
+        let value = try FunctionMeter.scope(context) { try type.parse(text: text, context) }
+        try countGrowth(from: text.count + 32, to: value)
+        return value
+    }
+
+    private func countGrowth(from bytes: Int, to value: Value) throws {
+        guard value.contentLength > bytes else { return }
+        constantGrowth += value.contentLength - bytes
+        guard constantGrowth <= Self.maximumConstantGrowth else {
+            throw failure(
+                "54000", "the constants of the statement need more than \(Self.maximumConstantGrowth >> 20) MiB", hint: "Split it.")
+        }
+        try constantMemory.add(value.contentLength - bytes)
     }
 
     private func giveType(_ type: PostgresType, to term: Term) throws -> Term {
@@ -183,7 +209,7 @@ extension Translation {
         // Monitoring queries pass a constant log position to functions that return NULL here.
         case .constant where type.name == "pg_lsn": return term.with(type: type)
         case .constant(.text(let bytes)):
-            return Term(try positioned(at: term.position) { try type.parse(text: bytes, context) }, type, at: term.position)
+            return Term(try positioned(at: term.position) { try constant(bytes, as: type) }, type, at: term.position)
         case .parameter(let number):
             if let known = parameterTypes?[number - 1], known != .unknown, known != type {
                 var error = failure("42P08", "inconsistent types deduced for parameter $\(number)", at: term.position)

@@ -81,7 +81,7 @@ struct WindowAnalyzer {
 
     /// - Parameter user: The window that refers to the definition. If it is in the WINDOW clause, it sees only earlier definitions.
     private func definition(named name: String, before user: ParseNode?, at position: Int?) throws -> ParseNode {
-        guard let window = expressions.level.windows.prefix(while: { $0 !== user }).first(where: { $0.string("name") == name }) else {
+        guard let window = expressions.level.windows.prefix(while: { $0 !== user }).first(where: { $0.string("name") === name }) else {
             throw failure("42704", "window \"\(name)\" does not exist", at: position)
         }
         return window

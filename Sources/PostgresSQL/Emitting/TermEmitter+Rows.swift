@@ -16,8 +16,8 @@ extension TermEmitter {
                 let arguments = Array(values.prefix(count))
                 values = values.dropFirst(count)
                 if function.returnsRows { return try function.rows(arguments, call.context) }
-                var row: [Value]? = [try function.call(arguments, call.context)]
-                return { row.take() }
+                let value = try FunctionMeter.scope { try function.call(arguments, call.context) }
+                return try FunctionMeter.scope { try call.rows([value]) }
             }
             var number: Int64 = 0
             return {
@@ -35,7 +35,7 @@ extension TermEmitter {
 
     func rows(_ arguments: [String], _ body: @escaping @Sendable (FunctionArguments) throws -> PostgresFunction.RowSource) -> String {
         var function = PostgresFunction(name: "rows", parameters: [], result: .record, body: .rows(body))
-        function.isStrict = false
+        (function.isStrict, function.copiesArguments) = (false, false)
         return "patina_rows(\(([selector(BoundFunction(function))] + arguments).joined(separator: ", ")))"
     }
 
@@ -46,8 +46,7 @@ extension TermEmitter {
         let columns = (0..<width).map { "c\($0)" }.joined(separator: ", ")
         let collect = aggregate("collect") { CollectedValues() }
         return rows(["(SELECT patina_aggregate(\(collect), \(columns)) FROM (\(query)))"]) { call in
-            var rows = (call[0] == .null ? [] : try call.array(0).elements).chunks(of: width).makeIterator()
-            return { rows.next() }
+            try call.rows(call[0] == .null ? [] : call.array(0).elements, width: width)
         }
     }
 
@@ -101,6 +100,8 @@ private struct CollectedValues: PostgresAccumulator {
         guard bytes <= Self.maximumBytes else {
             throw failure("54000", "a LATERAL subquery returned more than \(Self.maximumBytes) bytes for one row", hint: "Use a join.")
         }
+        // The second share is for the packed result.
+        try FunctionMeter.keep(arguments.values.reduce(0) { $0 + $1.heldBytes + $1.contentLength })
         values += arguments.values
     }
 

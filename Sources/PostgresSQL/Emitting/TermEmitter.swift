@@ -12,6 +12,8 @@ final class TermEmitter {
 
     private(set) var functions: [BoundFunction] = []
     private(set) var bindCount = 0
+    /// SQLite allows subqueries in statements, but not in the expressions of a schema.
+    var allowsSubqueries = false
     private var shared: [String: Int] = [:]
     private var size = 0
 
@@ -47,7 +49,7 @@ final class TermEmitter {
             bindCount = max(bindCount, number + 1)
             return "?\(number + 1)"
         case .column(let column): return column.stored == nil ? unchecked(term) : hosted(term)
-        case .call(let call): return native(call, term.arguments) ?? hosted(term)
+        case .call(let call): return native(call, term.arguments) ?? membership(call, term.arguments) ?? hosted(term)
         case .row, .set: return hosted(term)
         case .syntax(let pieces), .aggregate(let pieces), .window(let pieces), .subquery(let pieces, _, _):
             guard count(bytes: pieces.reduce(0) { $0 + $1.utf8.count }) else { return "NULL" }
@@ -116,9 +118,10 @@ final class TermEmitter {
         var leaves: [String] = []
         let program = compile(term, leaves: &leaves)
         let (arguments, layers) = packed(leaves, limit: Self.callArgumentLimit)
-        let function = BoundFunction("expression", [], term.type, isStrict: false) { call in
+        var function = BoundFunction("expression", [], term.type, isStrict: false) { call in
             try program.evaluate(try HostedProgram.unpack(call.values, layers: layers), call.context)
         }
+        function.function.copiesArguments = false
         return "patina_call(\(([selector(function)] + arguments).joined(separator: ", ")))"
     }
 
@@ -158,7 +161,7 @@ enum HostedProgram: Sendable {
         switch self {
         case .argument(let index): index < arguments.count ? arguments[index] : .null
         case .constant(let value): value
-        case .call(let function, let operands): try function.call(operands.map { try $0.evaluate(arguments, context) }, context)
+        case .call(let function, let operands): try function.call(context) { try operands.map { try $0.evaluate(arguments, context) } }
         }
     }
 

@@ -40,6 +40,8 @@ package struct TranslatedStatement: Sendable {
     package var planningError: PostgresError?
     /// What `sql` calls by index.
     package var functions: [BoundFunction] = []
+    /// The bytes that the statement's constants have beyond their text.
+    package var constantGrowth = 0
 
     package var writes: Bool { command != .select || !preceding.isEmpty }
 

@@ -144,6 +144,10 @@ struct NestingScanner {
         offset += 1
         if Self.isDigit(byte) {
             while Self.isDigit(peek()) { offset += 1 }
+            if peek() == UInt8(ascii: "."), Self.isDigit(peek(1)) {
+                offset += 1
+                while Self.isDigit(peek()) { offset += 1 }
+            }
             return .number(start..<offset)
         }
         guard Self.isLetter(byte) else { return .symbol(byte) }

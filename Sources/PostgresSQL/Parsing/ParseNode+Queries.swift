@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// Questions that the analysis asks about subtrees.
 extension ParseNode {
     /// The name of a column reference without a qualifier.
@@ -12,7 +14,7 @@ extension ParseNode {
     var hasWriteInWith: Bool { node("withClause")?.nodes("ctes").contains { $0.node("ctequery")?.kind != "SelectStmt" } ?? false }
 
     func mentionsTable(_ name: String) -> Bool {
-        contains { $0.kind == "RangeVar" && !$0.has("schemaname") && $0.string("relname") == name }
+        contains { $0.kind == "RangeVar" && !$0.has("schemaname") && $0.string("relname") === name }
     }
 
     /// Whether the trees are equal apart from their positions.

@@ -150,8 +150,8 @@ final class Term {
             case (.parameter(let a), .parameter(let b)): a == b
             case (.column(let a), .column(let b)): a.sql === b.sql
             case (.call(let a), .call(let b)), (.set(let a), .set(let b)):
-                a.function.name == b.function.name && a.argumentTypes == b.argumentTypes && a.resultType == b.resultType
-            case (.syntax(let a), .syntax(let b)), (.aggregate(let a), .aggregate(let b)), (.window(let a), .window(let b)): a == b
+                a.function.name === b.function.name && a.argumentTypes == b.argumentTypes && a.resultType == b.resultType
+            case (.syntax(let a), .syntax(let b)), (.aggregate(let a), .aggregate(let b)), (.window(let a), .window(let b)): a === b
             case (.subquery(_, let a, _), .subquery(_, let b, _)): a.hasSameText(as: b)
             case (.row, .row), (.key, .key), (.unchecked, .unchecked): true
             default: false
@@ -189,9 +189,9 @@ extension Array {
     }
 }
 
-extension Sequence where Element: Hashable {
-    var withoutRepeats: [Element] {
-        var seen: Set<Element> = []
+extension Sequence<String> {
+    var withoutRepeats: [String] {
+        var seen = BytewiseSet()
         return filter { seen.insert($0).inserted }
     }
 }

@@ -81,25 +81,44 @@ struct ConflictAnalyzer {
         let mentions = target.mentions
         target.level.entries = [target.entry, excluded]
         var assignments = try target.assignments(node.nodes("targetList"))
+        let keyCheck = rows.hasAtMostOneRow ? nil : checkMovedKeys(in: &assignments, excluded: excluded)
         if target.marksUpserts { assignments[0].value = UpsertMarker.marking(assigned: assignments[0].value) }
         let set = target.setClause(assignments)
-        let filter = try target.whereClause(node)
+        let filter = try keyCheck.map(whereClause(after:)) ?? target.whereClause(node)
         guard target.mentions == mentions else { throw node.unsupported("a subquery in ON CONFLICT that reads the changed table") }
         return " ON CONFLICT \(conflictTarget)DO UPDATE \(set)\(filter)"
     }
 
+    /// Returns the condition of `MovedKeyCheck` if an assignment can change the key.
+    private func checkMovedKeys(in assignments: inout [(column: String, value: Term)], excluded: RangeEntry) -> Term? {
+        var movesKey = false
+        for (index, (column, value)) in assignments.enumerated() {
+            guard let place = keyColumns.bytewiseIndex(of: column),
+                !excluded.columns.contains(where: { $0.name === column && $0.term.matches(value) })
+            else { continue }
+            (assignments[index].value, movesKey) = (MovedKeyCheck.recording(value, at: place), true)
+        }
+        guard movesKey else { return nil }
+        target.translation.keepsState = true
+        return MovedKeyCheck.condition(
+            key: keyColumns.map { Term(sql: "\(target.name).\(quoted($0))", .text) }, table: target.relation.name)
+    }
+
+    private func whereClause(after check: Term) throws -> String {
+        let condition = try node.node("whereClause").map { try target.expressions("WHERE").condition($0) }
+        return " WHERE " + emitter.sql(condition.map { Term(sql: "CASE WHEN \(check) THEN \($0) END") } ?? check)
+    }
+
     /// SQLite would update a row once for each proposed row with its key.
     private func rejectRepeatedKeys(in rows: inout ProposedRows, commonTables: inout [String]) throws {
-        let key = keyColumns.compactMap(rows.columns.firstIndex).map { "c\($0)" }
+        let key = keyColumns.compactMap(rows.columns.bytewiseIndex).map { "c\($0)" }
         guard key.count == keyColumns.count else { throw node.unsupported("ON CONFLICT DO UPDATE of several rows on a generated column") }
         let source = target.translation.plans.newAlias()
         commonTables.append("\(source)(\(rows.columns.indices.map { "c\($0)" }.joined(separator: ", "))) AS MATERIALIZED (\(rows.sql))")
         let repeated =
             "SELECT 1 FROM \(source) WHERE \(key.map { $0 + " IS NOT NULL" }.joined(separator: " AND ")) "
             + "GROUP BY \(key.joined(separator: ", ")) HAVING count(*) > 1"
-        let error = failure(
-            "21000", "ON CONFLICT DO UPDATE command cannot affect row a second time",
-            hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+        let error = MovedKeyCheck.affectedTwice
         rows.sql = "SELECT * FROM \(source) WHERE CASE WHEN EXISTS (\(repeated)) THEN \(emitter.raising(error)) ELSE 1 END"
         rows.isValues = false
     }

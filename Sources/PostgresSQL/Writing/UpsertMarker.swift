@@ -14,12 +14,12 @@ enum UpsertMarker {
 
     /// 0 for an inserted row, and 1 for an updated one.
     static var column: RangeEntry.Column {
-        RangeEntry.Column(name: name, term: call(name, .xid) { .boolean($0.upsert.wasUpdate) }, isSystem: true)
+        RangeEntry.Column(name: name, term: call(name, .xid) { .boolean($0.write.upsert.wasUpdate) }, isSystem: true)
     }
 
-    static func marking(assigned value: Term) -> Term { evaluating(value) { $0.upsert.isUpdating = true } }
+    static func marking(assigned value: Term) -> Term { evaluating(value) { $0.write.upsert.isUpdating = true } }
 
-    static func marking(returned value: Term) -> Term { evaluating(value) { $0.upsert = (false, $0.upsert.isUpdating) } }
+    static func marking(returned value: Term) -> Term { evaluating(value) { $0.write.upsert = (false, $0.write.upsert.isUpdating) } }
 
     private static func evaluating(_ value: Term, after effect: @escaping @Sendable (FunctionContext) -> Void) -> Term {
         let mark = call("mark", .bool) { context in

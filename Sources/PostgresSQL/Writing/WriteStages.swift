@@ -35,11 +35,12 @@ final class WriteStages: CommonWrites {
         var target = try WriteTarget(statement, translation: translation, seeing: tables)
         target.keepRow = { [emitter = translation.emitter] values in
             let keep = BoundFunction("keep", [], .bool, isStrict: false) { call in
-                call.context.returnedBytes += call.values.reduce(16) { $0 + 16 + $1.contentLength }
-                guard call.context.returnedBytes <= Self.maximumBytes else {
+                call.context.write.returnedBytes += call.values.reduce(16) { $0 + 16 + $1.contentLength }
+                guard call.context.write.returnedBytes <= Self.maximumBytes else {
                     throw failure("54000", "the writes in WITH returned more than \(Self.maximumBytes) bytes", hint: "Change fewer rows.")
                 }
-                call.context.returnedRows[slot, default: []].append(call.values)
+                try call.context.chargeWriteState(call.values.heldBytes)
+                call.context.write.returnedRows[slot, default: []].append(call.values)
                 return .null
             }
             return "patina_call(\(emitter.selector(keep)), \(values))"
@@ -55,7 +56,7 @@ final class WriteStages: CommonWrites {
         try TermEmitter.checkWidth(outputs.count, at: statement.start)
         let alias = translation.plans.newAlias()
         let source = translation.emitter.rows([]) { call in
-            var rows = (call.context.returnedRows[slot] ?? []).makeIterator()
+            var rows = (call.context.write.returnedRows[slot] ?? []).makeIterator()
             return { rows.next() }
         }
         var plan = SelectPlan(depth: 1, from: "\(source) AS \(alias)")
@@ -87,8 +88,7 @@ final class WriteStages: CommonWrites {
     /// The first statement, which discards the state of earlier executions.
     func reset() -> StatementParts {
         let reset = BoundFunction("reset", [], .bool) { call in
-            (call.context.returnedRows, call.context.returnedBytes) = ([:], 0)
-            call.context.upsert = (false, false)
+            call.context.write = WriteState()
             return .null
         }
         return StatementParts(command: .select, commonTables: [], body: "SELECT patina_call(\(translation.emitter.selector(reset)))")

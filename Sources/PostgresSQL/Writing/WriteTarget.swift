@@ -39,7 +39,11 @@ struct WriteTarget {
     var emitter: TermEmitter { translation.emitter }
 
     /// The columns that identify a row for SQLite.
-    var physicalKey: [String] { relation.keys.first { $0.isPrimary && $0.isPhysical }?.columns ?? ["_rowid_"] }
+    var physicalKey: [String] {
+        if let key = relation.keys.first(where: { $0.isPrimary && $0.isPhysical }) { return key.columns }
+        // A column hides the row ID of the same name. The schema refuses a table that uses all three names.
+        return [["_rowid_", "rowid"].first { name in !relation.columns.contains { $0.name.lowercased() == name } } ?? "oid"]
+    }
 
     /// How often the statement has mentioned the table so far.
     var mentions: Int { translation.tables[earlierMentions...].count { $0 === relation.name } }

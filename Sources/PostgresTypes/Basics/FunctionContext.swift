@@ -18,18 +18,14 @@ package final class FunctionContext: @unchecked Sendable {
     package var clock: () -> Int64
     /// Returns 64 unpredictable bits.
     package var random: () -> UInt64 = { UInt64.random(in: .min ... .max) }
-    /// Throws if the statement was cancelled or timed out. Functions that can run for long call it.
+    /// Throws if the statement was cancelled or timed out. `FunctionMeter` calls it, and so do functions that wait.
     package var checkInterrupt: () throws -> Void = {}
     package var objectNames: (any ObjectNames)?
     /// The state behind the functions that the catalogue adds to the library.
     package var catalog: AnyObject?
     /// The state behind the functions that the session adds to the library.
     package var session: AnyObject?
-    /// The rows that each write in the statement's WITH clause has returned, and their size.
-    package var returnedRows: [Int: [[Value]]] = [:]
-    package var returnedBytes = 0
-    /// Whether ON CONFLICT DO UPDATE is changing the current row, and whether it changed the row that RETURNING is computing.
-    package var upsert = (isUpdating: false, wasUpdate: false)
+    package var write = WriteState()
     /// The regular expression that was compiled last, because most statements use one pattern for every row.
     var lastPattern: Any?
 

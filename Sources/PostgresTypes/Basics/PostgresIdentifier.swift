@@ -25,6 +25,7 @@ package enum PostgresIdentifier {
                 }
             }
             guard !part.isEmpty else { throw invalid }
+            try FunctionMeter.charge(part.heldBytes)
             parts.append(part)
             try PostgresValueLimits.check(elements: parts.count)
             cursor.skipBlanks()

@@ -12,8 +12,16 @@ enum PostgresValueLimits {
     /// The steps of one call that matches a pattern, searches a string or tests JSON containment.
     static let steps = 100_000_000
     static let cachedTimeZones = 1024
+    /// The memory for each byte of a name or an option that is split into words.
+    static let parsedNameFactor = 40
 
+    /// Checks the size of a value that is being built, and reserves memory for it and for the copy that its growth needs.
     static func check(bytes: Int) throws {
+        try check(stateBytes: bytes)
+        try FunctionMeter.reserve(2 * bytes)
+    }
+
+    static func check(stateBytes bytes: Int) throws {
         guard bytes > valueBytes else { return }
         throw PostgresError("54000", "the value is larger than \(valueBytes >> 20) MiB", hint: "Split the work into smaller values.")
     }
@@ -27,19 +35,17 @@ enum PostgresValueLimits {
     }
 }
 
-/// Counts the steps of one call, and lets a long call notice that its statement was cancelled.
+/// Limits the steps of one match, and reports them to the `FunctionMeter` in batches.
 struct WorkBudget {
-    let context: FunctionContext
-    private var steps = 0
-    private var nextCheck = 1 << 16
+    private static let batch = 1 << 10
 
-    init(_ context: FunctionContext) { self.context = context }
+    private var (steps, reported) = (0, 0)
 
     mutating func spend(_ count: Int = 1) throws {
         steps += count
-        guard steps >= nextCheck else { return }
-        nextCheck = steps + 1 << 16
-        try context.checkInterrupt()
+        guard steps >= reported + Self.batch else { return }
+        try FunctionMeter.spend(steps: steps - reported)
+        reported = steps
         guard steps > PostgresValueLimits.steps else { return }
         throw PostgresError("54000", "the match takes too many steps", hint: "Use a simpler pattern or a shorter value.")
     }

@@ -22,11 +22,27 @@ extension Collection<UInt8> {
 extension [UInt8] {
     var trimmed: [UInt8] {
         guard let start = firstIndex(where: { !$0.isBlank }), let end = lastIndex(where: { !$0.isBlank }) else { return [] }
-        return Array(self[start...end])
+        return end - start + 1 == count ? self : Array(self[start...end])
     }
 
     var withoutPadding: [UInt8] { Array(self[..<(lastIndex { $0 != 32 }.map { $0 + 1 } ?? 0)]) }
-    var scalars: [Unicode.Scalar] { [Unicode.Scalar](string.unicodeScalars) }
+    var scalars: String.UnicodeScalarView { string.unicodeScalars }
+
+    /// The characters for random access, which take four bytes each.
+    func scalarArray() throws -> [Unicode.Scalar] {
+        try FunctionMeter.charge(4 * characterCount)
+        return [Unicode.Scalar](scalars)
+    }
+
+    /// The bytes `times` times in a row.
+    func repeated(_ times: Int) -> [UInt8] {
+        let total = count * times
+        guard total > 0 else { return [] }
+        return [UInt8](unsafeUninitializedCapacity: total) { buffer, filled in
+            filled = buffer.initialize(fromContentsOf: self)
+            while filled < total { filled = buffer[filled...].initialize(fromContentsOf: buffer[..<Swift.min(filled, total - filled)]) }
+        }
+    }
 
     init(scalars: some Sequence<Unicode.Scalar>) {
         self = []

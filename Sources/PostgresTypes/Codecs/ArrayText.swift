@@ -24,7 +24,7 @@ struct ArrayText {
     private mutating func bounds() throws -> [PostgresArray.Dimension] {
         var bounds: [PostgresArray.Dimension] = []
         while bounds.count <= PostgresValueLimits.arrayDimensions, cursor.skip("[") {
-            let numbers = cursor.take { $0 != ascii("]") }.split(separator: ascii(":")).map { Int32($0.string).map(Int.init) }
+            let numbers = cursor.take { $0 != ascii("]") }.split(separator: ascii(":"), maxSplits: 2).map { Int32($0.string).map(Int.init) }
             guard cursor.skip("]"), (1...2).contains(numbers.count), let lower = numbers.count == 2 ? numbers[0] : 1,
                 let upper = numbers[numbers.count - 1]
             else { throw malformed }
@@ -71,6 +71,7 @@ struct ArrayText {
         }
         guard isQuoted ? cursor.skip("\"") : kept > 0 else { throw malformed }
         text.removeLast(text.count - kept)
+        try FunctionMeter.charge(Value.text(text).heldBytes)
         items.append(!isLiteral && Self.spellsNull(text) ? .null : .text(text))
         try PostgresValueLimits.check(elements: items.count)
     }

@@ -79,7 +79,9 @@ extension PostgresType {
         var items: [Value] = []
         for _ in 0..<(try PostgresArray.count(of: dimensions)) {
             let length = Int(try cursor.bigEndian(Int32.self))
-            items.append(length == -1 ? .null : .blob(try cursor.take(length)))
+            let item: Value = length == -1 ? .null : .blob(try cursor.take(length))
+            try FunctionMeter.charge(item.heldBytes)
+            items.append(item)
         }
         return try PostgresArray(items, dimensions: dimensions).map { try element.parse(binary: $0.asBytes(), context) }.value
     }
@@ -130,7 +132,7 @@ extension PostgresType {
     }
 
     private func append(_ value: Value, to bytes: inout [UInt8], _ context: FunctionContext) throws {
-        let item = value.isSQLNull ? nil : try binary(value, context)
+        let item = value.isSQLNull ? nil : try FunctionMeter.scope { try binary(value, context) }
         bytes.append(bigEndian: Int32(clamping: item?.count ?? -1))
         bytes += item ?? []
     }

@@ -33,10 +33,12 @@ extension PostgresType {
         case .jsonb:
             // PostgreSQL sorts an empty array at the top level before everything else.
             let document = try PostgresJSON(value)
+            // The key of a one-digit element has ten bytes, and its text has three.
+            try FunctionMeter.reserve(4 * document.text.count)
             if document.text == [91, 93] { key.append(0) } else { try key.append(ordered: document) }
         case .array:
             let (array, element) = (try PostgresArray(decoding: value), elementType)
-            for item in array.elements { try element.append(item, toKey: &key) }
+            for item in array.elements { try FunctionMeter.scope { try element.append(item, toKey: &key) } }
             key += [0, UInt8(array.dimensions.count)]
             for number in array.dimensions.map(\.count) + array.dimensions.map(\.lowerBound) { key.append(ordered: number) }
         case .record:
@@ -73,9 +75,8 @@ extension [UInt8] {
         case .string: append(terminated: try document.unquoted())
         case .number: append(ordered: try PostgresNumeric(text: document.text))
         case .array, .object:
-            let members = try document.members()
-            append(bigEndian: UInt32(members.count))
-            for (key, value) in members {
+            append(bigEndian: UInt32(try document.memberCount()))
+            try document.forEachMember { key, value in
                 append(terminated: key)
                 try append(ordered: value)
             }

@@ -22,6 +22,7 @@ extension PostgresType {
         case .jsonb: return try PostgresJSON(parsing: text).canonical().value
         case .inet: return try PostgresInet(text: text, type: self).value(as: self)
         case .array:
+            if isVector { try FunctionMeter.charge(48 * text.count) }
             let words = isVector ? text.split(maxSplits: PostgresValueLimits.arrayElements, whereSeparator: \.isBlank) : []
             let array = isVector ? PostgresArray(words.map { .text(Array($0)) }, lowerBound: 0) : try ArrayText.parse(text)
             return try array.map { try elementType.parse(text: $0.asBytes(), context) }.value
@@ -40,6 +41,7 @@ extension PostgresType {
             return Array((number == 0 ? "-" : builtIn ?? context.objectNames?.name(of: number, as: base) ?? String(number)).utf8)
         case .float: return PostgresFloat.print(try value.asDouble(), isSingle: isSingle, extraDigits: context.settings.extraFloatDigits)
         case .bytea:
+            try FunctionMeter.reserve(4 * value.asBytes().count)
             return context.settings.escapesBytea
                 ? Self.escaped(try value.asBytes()) : Array(("\\x" + hexadecimalString(try value.asBytes())).utf8)
         case .date, .time, .timestamp, .timestamptz:
@@ -50,8 +52,13 @@ extension PostgresType {
             if isVector { return Array(try array.elements.map { try element.text($0, context) }.joined(separator: [32])) }
             return try ArrayText.print(array) { try element.text($0, context) }
         case .record:
-            let fields = try PostgresRecord(decoding: value).fields.map { $2.isSQLNull ? [] : ArrayText.field(try $1.text($2, context)) }
-            try PostgresValueLimits.check(bytes: fields.reduce(0) { $0 + $1.count })
+            var size = 0
+            let fields = try PostgresRecord(decoding: value).fields.map { _, type, value in
+                let field = value.isSQLNull ? [] : try FunctionMeter.scope { ArrayText.field(try type.text(value, context)) }
+                size += field.count
+                try PostgresValueLimits.check(bytes: size)
+                return field
+            }
             return [40] + Array(fields.joined(separator: [44])) + [41]
         case .void: return []
         case .numeric, .text, .uuid, .json, .jsonb, .inet, .opaque:
@@ -72,6 +79,7 @@ extension PostgresType {
                 throw PostgresError("22001", "value too long for type \(sqlName)")
             }
             text.removeLast(text.count - end)
+            if oid == Self.bpchar.oid { try FunctionMeter.reserve(limit) }
             return .text(oid == Self.bpchar.oid ? text + repeatElement(32, count: max(0, limit - text.characterCount)) : text)
         case .numeric:
             guard let (precision, scale) = numericLimits else { return value }
@@ -139,6 +147,7 @@ extension PostgresType {
     private func parseObjectName(_ text: [UInt8], _ context: FunctionContext) throws -> Value {
         if text == [ascii("-")] { return .integer(0) }
         if !text.isEmpty, text.allSatisfy(\.isDigit) { return try Self.oid.parseInteger(text) }
+        try FunctionMeter.charge(PostgresValueLimits.parsedNameFactor * text.count)
         if oid == Self.regtype.oid, let type = PostgresType(sqlName: text.string) { return .integer(Int64(type.oid)) }
         guard let names = context.objectNames else {
             throw PostgresError("42704", "\(self) \"\(PostgresError.excerpt(text))\" does not exist")

@@ -72,8 +72,13 @@ package struct StoredType: Hashable, Sendable {
     /// Converts a stored value to the working form, or throws if it does not fit the type.
     package func load(_ stored: Value) throws -> Value {
         if stored.isSQLNull { return .null }
-        guard let value = try? convert(stored) else { throw stored.misfit("a value of type \(type.sqlName)") }
+        guard let value = try fitting(stored) else { throw stored.misfit("a value of type \(type.sqlName)") }
         return value
+    }
+
+    /// The working form, or nil if the value does not fit the type.
+    private func fitting(_ stored: Value) throws -> Value? {
+        do { return try convert(stored) } catch  where !FunctionMeter.raised(error) { return nil }
     }
 
     private func convert(_ stored: Value) throws -> Value? {
@@ -124,13 +129,21 @@ package struct StoredType: Hashable, Sendable {
     }
 
     private func array(from document: PostgresJSON) throws -> PostgresArray {
-        let (items, element, context) = (try document.elements(), type.elementType, FunctionContext())
+        let (element, context) = (type.elementType, FunctionContext())
         let isJSON = element.kind == .json || element.kind == .jsonb
-        if !isJSON, items.contains(where: \.isContainer) {
-            guard items.allSatisfy({ $0.kind == .array }) else { throw document.value.misfit("an array") }
-            return try .stacking(items.map(array(from:)))
+        var (reader, rows, texts) = (PostgresJSON.MemberReader(document), [PostgresArray](), [Value]())
+        while let item = try reader.next()?.value {
+            try FunctionMeter.charge(item.value.heldBytes)
+            if isJSON || !item.isContainer {
+                texts.append(isJSON && item.kind != .null ? item.value : try item.asText())
+            } else if item.kind == .array {
+                rows.append(try array(from: item))
+            } else {
+                throw document.value.misfit("an array")
+            }
         }
-        let texts = try items.map { isJSON && $0.kind != .null ? $0.value : try $0.asText() }
+        guard rows.isEmpty || texts.isEmpty else { throw document.value.misfit("an array") }
+        guard rows.isEmpty else { return try .stacking(rows) }
         return try PostgresArray(texts).map { text in
             if [.date, .time, .timestamp, .timestamptz].contains(element.kind) {
                 return .integer(try DateTimeText.parse(text.asBytes(), as: element, nil))
@@ -150,8 +163,8 @@ package struct StoredType: Hashable, Sendable {
         case .interval: return .text(try type.text(value, FunctionContext()))
         case .array:
             // JSON cannot hold lower bounds, nor tell a nested array from an element of type json. Such arrays use the text format.
-            let document = try type.json(value, FunctionContext()).value
-            return (try? convert(document)) == value ? document : .text(try type.text(value, FunctionContext()))
+            let document = try FunctionMeter.scope { try type.json(value, FunctionContext()).value }
+            return try fitting(document) == value ? document : .text(try type.text(value, FunctionContext()))
         default: return value
         }
     }
@@ -161,8 +174,8 @@ package struct StoredType: Hashable, Sendable {
         let text = try type.text(value, FunctionContext())
         guard text.count < 4096, let exact = try? PostgresNumeric(text: text), exact.special == nil else { return value }
         let stored: Value = (exact.isInteger ? exact.int64 : nil).map(Value.integer) ?? .real(exact.double)
-        if let loaded = try? convert(stored), loaded == .text(text) { return stored }
-        if type.kind == .numeric, let loaded = try? convert(stored), try type.compare(loaded, value) == 0 { return stored }
+        if let loaded = try fitting(stored), loaded == .text(text) { return stored }
+        if type.kind == .numeric, let loaded = try fitting(stored), try type.compare(loaded, value) == 0 { return stored }
         throw PostgresError(
             "22003", "the column cannot hold \(PostgresError.excerpt(text)) exactly, because SQLite would convert it to a number",
             hint: "Declare the column as \((try? Self.declaration(of: type.base)) ?? "TEXT").")

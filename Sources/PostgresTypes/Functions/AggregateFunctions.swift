@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// An aggregate as a state and two closures.
 private struct FoldingAccumulator<State>: PostgresAccumulator {
@@ -53,10 +54,11 @@ enum AggregateFunctions {
         var items: [Item] = []
         var size = 0
 
-        mutating func append(_ item: Item, size: Int) throws {
+        mutating func append(_ item: Item, size: Int, heldBytes: Int) throws {
+            try FunctionMeter.keep(heldBytes)
             items.append(item)
             self.size += size
-            try PostgresValueLimits.check(bytes: self.size)
+            try PostgresValueLimits.check(stateBytes: self.size)
             try PostgresValueLimits.check(elements: items.count)
         }
     }
@@ -160,17 +162,18 @@ enum AggregateFunctions {
 
     private static func addCollections(to library: inout FunctionLibrary) {
         library.fold("string_agg(text, text) text;string_agg(bytea, bytea) bytea", from: (bytes: [UInt8](), isFirst: true)) { state, call in
+            try FunctionMeter.keep(call[0].contentBytes + call[1].contentBytes)
             if !state.isFirst, !call[1].isSQLNull { state.bytes += try call.bytes(1) }
             state.bytes += try call.bytes(0)
             state.isFirst = false
-            try PostgresValueLimits.check(bytes: state.bytes.count)
+            try PostgresValueLimits.check(stateBytes: state.bytes.count)
         } finish: { state, _, call in
             try StringFunctions.result(state.bytes, call)
         }
         library.fold("array_agg(anynonarray) anyarray lax;array_agg(anyarray) anyarray lax", from: Collected<Value>()) {
-            try $0.append($1[0], size: $1[0].packedSize)
+            try $0.append($1[0], size: $1[0].packedSize, heldBytes: $1[0].heldBytes)
         } finish: { state, _, call in
-            guard call.types[0].isArray else { return PostgresArray(state.items).value }
+            guard call.types[0].isArray else { return try PostgresArray(state.items).checkedValue }
             guard !state.items.contains(.null) else { throw PostgresError("22004", "cannot accumulate null arrays") }
             let array = try PostgresArray.stacking(state.items.map(PostgresArray.init(decoding:)))
             guard !array.elements.isEmpty else { throw PostgresError("2202E", "cannot accumulate empty arrays") }
@@ -183,13 +186,14 @@ enum AggregateFunctions {
                 if !state.items.isEmpty, !call[0].isSQLNull, [.array, .record].contains(call.types[0].kind) {
                     item = PostgresJSON(valid: [10, 32] + item.text)
                 }
-                try state.append(item, size: item.text.count)
+                try state.append(item, size: item.text.count, heldBytes: item.text.heldBytes)
             } finish: { state, _, call in
                 try DocumentFunctions.result(PostgresJSON(elements: state.items), call)
             }
             library.fold("\(type)_object_agg(any, any) \(type) stable lax", from: Collected<PostgresJSON.Member>()) { state, call in
                 let member = try call.member(0)
-                try state.append(member, size: member.key.count + member.value.text.count)
+                try state.append(
+                    member, size: member.key.count + member.value.text.count, heldBytes: member.key.heldBytes + member.value.text.heldBytes)
             } finish: { state, _, call in
                 try DocumentFunctions.result(PostgresJSON(members: state.items, colon: " : ", padding: " "), call)
             }

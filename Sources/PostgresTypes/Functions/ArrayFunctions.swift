@@ -29,12 +29,14 @@ enum ArrayFunctions {
             }
             return PostgresArray(array.elements.dropLast(count)).value
         }
-        library.addRows("unnest(anyarray) anyelement") { try $0.array(0).elements.map { [$0] } }
+        library.addColumn("unnest(anyarray) anyelement") { try $0.array(0).elements }
         library.addRows("information_schema._pg_expandarray(anyarray) x:anyelement n:int4") {
-            try $0.array(0).elements.enumerated().map { [$1, .int($0 + 1)] }
+            let elements = try $0.array(0).elements
+            try FunctionMeter.charge(80 * elements.count)
+            return elements.enumerated().map { [$1, .int($0 + 1)] }
         }
-        library.addRows("generate_subscripts(anyarray, int4, bool?) int4") { call in
-            let rows: [[Value]] = try dimension(call).map { ($0.lowerBound...$0.upperBound).map { [.int($0)] } } ?? []
+        library.addColumn("generate_subscripts(anyarray, int4, bool?) int4") { call in
+            let rows: [Value] = try dimension(call).map { ($0.lowerBound...$0.upperBound).map(Value.int) } ?? []
             return call[2] == .boolean(true) ? rows.reversed() : rows
         }
     }
@@ -74,7 +76,7 @@ enum ArrayFunctions {
     /// Tests whether an element is not distinct from argument 1.
     private static func equality(_ call: FunctionArguments) throws -> (Value) throws -> Bool {
         let key = try call.types[1].key(call[1])
-        return { try call.types[1].key($0) == key }
+        return { element in try FunctionMeter.scope { try call.types[1].key(element) == key } }
     }
 
     private static func positions(_ call: FunctionArguments) throws -> [Int] {
@@ -85,9 +87,13 @@ enum ArrayFunctions {
     private static func addSearches(to library: inout FunctionLibrary) {
         for (name, whole) in [("@>", 0), ("<@", 1), ("&&", 0)] {
             library.add("\(name)(anyarray, anyarray) bool") { call in
-                let type = call.types[0].elementType
-                let present = Set(try call.array(whole).elements.filter { !$0.isSQLNull }.map(type.key))
-                let wanted = try call.array(1 - whole).elements.map(type.key)
+                func key(_ element: Value) throws -> [UInt8] {
+                    let key = try FunctionMeter.scope { try call.types[0].elementType.key(element) }
+                    try FunctionMeter.charge(key.heldBytes)
+                    return key
+                }
+                let present = Set(try call.array(whole).elements.filter { !$0.isSQLNull }.map(key))
+                let wanted = try call.array(1 - whole).elements.map(key)
                 return .boolean(name == "&&" ? !present.isDisjoint(with: wanted) : present.isSuperset(of: wanted))
             }
         }
@@ -115,14 +121,18 @@ enum ArrayFunctions {
 
     private static func pieces(_ call: FunctionArguments) throws -> [Value] {
         guard !call[0].isSQLNull, case let text = try call.bytes(0), !text.isEmpty else { return [] }
-        if call[1].isSQLNull { try PostgresValueLimits.check(elements: text.characterCount) }
+        if call[1].isSQLNull {
+            try PostgresValueLimits.check(elements: text.characterCount)
+            try FunctionMeter.charge(48 * text.characterCount)
+        }
         let parts = call[1].isSQLNull ? text.scalars.map { Array($0.utf8) } : try StringFunctions.split(text, at: call.bytes(1))
+        try FunctionMeter.charge(16 * parts.count)
         return parts.map { .text($0) == call[2] ? .null : .text($0) }
     }
 
     private static func addStrings(to library: inout FunctionLibrary) {
         library.add("string_to_array(text, text, text?) _text lax") { $0[0].isSQLNull ? .null : try PostgresArray(pieces($0)).checkedValue }
-        library.addRows("string_to_table(text, text, text?) text lax") { try pieces($0).map { [$0] } }
+        library.addColumn("string_to_table(text, text, text?) text lax") { try pieces($0) }
         library.add("array_to_string(anyarray, text, text?) text stable lax") { call in
             if call[0].isSQLNull || call[1].isSQLNull { return .null }
             let texts = try call.array(0).map { .text(try call.types[0].elementType.text($0, call.context)) }.elements

@@ -3,7 +3,8 @@ import PatinaCore
 /// The template of `to_char`, `to_timestamp` and `to_date`.
 struct DateTemplate {
     private enum Part {
-        case literal(UInt8)
+        /// A separator is a space or an ASCII sign outside of quotes.
+        case literal(UInt8, isSeparator: Bool)
         /// `name` is in upper case, and `spelling` is as written. `isFilled` is false after `FM`.
         case field(name: String, spelling: String, isFilled: Bool, suffix: String?)
     }
@@ -55,14 +56,17 @@ struct DateTemplate {
             } else if cursor.skip("\"") {
                 while !cursor.isAtEnd, !cursor.skip("\"") {
                     if cursor.peek(1) != 0 { _ = cursor.skip("\\") }
-                    parts.append(.literal(try cursor.bigEndian(UInt8.self)))
+                    parts.append(.literal(try cursor.bigEndian(UInt8.self), isSeparator: false))
                 }
             } else if !cursor.isAtEnd {
                 if cursor.peek(1) == 34 { _ = cursor.skip("\\") }
-                parts.append(.literal(try cursor.bigEndian(UInt8.self)))
+                let byte = try cursor.bigEndian(UInt8.self)
+                parts.append(.literal(byte, isSeparator: Self.isSeparator(byte)))
             }
         }
     }
+
+    private static func isSeparator(_ byte: UInt8) -> Bool { byte.isBlank || (33...126).contains(byte) && !byte.isLetter && !byte.isDigit }
 
     private static func unsupported(_ field: String) -> PostgresError { .unsupported("the template pattern \(field) in this call") }
 
@@ -131,7 +135,7 @@ struct DateTemplate {
         var text: [UInt8] = []
         for part in parts {
             guard case .field(let name, let spelling, let isFilled, let suffix) = part else {
-                if case .literal(let byte) = part { text.append(byte) }
+                if case .literal(let byte, _) = part { text.append(byte) }
                 continue
             }
             let hasDate = interval == nil || name == "MM" || name == "DD"
@@ -159,12 +163,15 @@ struct DateTemplate {
     private func read(_ text: [UInt8]) throws -> (date: Int64, time: Int64, zone: PostgresTimeZone?) {
         var cursor = TextCursor(text.map { $0.isLetter ? $0 | 32 : $0 })
         var fields: [String: Int64] = [:]
+        // The blanks that were skipped without a part of the template. Each stands in for one of the literal characters that follow.
+        var spareBlanks = cursor.take(while: \.isBlank).count
         for (index, part) in parts.enumerated() where !cursor.isAtEnd {
             guard case .field(let name, let spelling, let isFilled, let suffix) = part else {
-                if case .literal(let byte) = part,
-                    byte.isLetter || byte.isDigit || byte > 127 || !(cursor.next.isLetter || cursor.next.isDigit)
-                {
-                    cursor.offset += 1
+                guard case .literal(let byte, let isSeparator) = part, !byte.isContinuation else { continue }
+                if isSeparator ? Self.isSeparator(cursor.next) : spareBlanks <= 0 {
+                    cursor.offset = text.offset(after: 1, from: cursor.offset)
+                } else {
+                    spareBlanks -= 1
                 }
                 continue
             }
@@ -200,7 +207,7 @@ struct DateTemplate {
             guard fields.updateValue(value, forKey: key) ?? value == value else {
                 throw PostgresError("22007", "conflicting values for \"\(spelling)\"")
             }
-            cursor.skipBlanks()
+            spareBlanks = cursor.take(while: \.isBlank).count
         }
         return try Self.assemble(fields, text)
     }

@@ -28,19 +28,43 @@ enum DocumentFunctions {
     private static func follow(_ path: [Value], from start: PostgresJSON) throws -> PostgresJSON? {
         var document = start
         for step in path {
-            let members = try document.members()
-            guard !step.isSQLNull, let index = position(of: try step.asBytes(), in: members, document.kind) else { return nil }
-            document = members[index].value
+            guard !step.isSQLNull, let member = try member(step.asBytes(), of: document) else { return nil }
+            document = member
         }
         return document
     }
 
-    private static func members(_ call: FunctionArguments, of kind: PostgresJSON.Kind) throws -> [PostgresJSON.Member] {
+    /// The member that `position` would find, without holding the others.
+    private static func member(_ step: [UInt8], of document: PostgresJSON) throws -> PostgresJSON? {
+        var (reader, found) = (PostgresJSON.MemberReader(document), PostgresJSON?.none)
+        if document.kind == .object {
+            while let member = try reader.next() { if member.key == step { found = member.value } }
+            return found
+        }
+        guard var index = Int(step.string) else { return nil }
+        if index < 0 { index += try document.memberCount() }
+        while index > 0, try reader.next() != nil { index -= 1 }
+        return index == 0 ? try reader.next()?.value : nil
+    }
+
+    private static func document(_ call: FunctionArguments, of kind: PostgresJSON.Kind) throws -> PostgresJSON {
         let document = try call.document(0)
         guard document.kind == kind else {
             throw PostgresError.invalidArgument("expected a JSON \(kind), but the value's type is \(document.kind)")
         }
-        return try document.members()
+        return document
+    }
+
+    /// A function that returns a row for each member of its argument.
+    private static func expansion(
+        _ signature: String, of kind: PostgresJSON.Kind, _ row: @escaping @Sendable (PostgresJSON.Member) throws -> [Value]
+    ) -> PostgresFunction {
+        let rows: PostgresFunction.Body = .rows { call in
+            let document = try document(call, of: kind)
+            var reader = PostgresJSON.MemberReader(document)
+            return try call.rows(holding: document.text.count) { try reader.next().map(row) }
+        }
+        return PostgresFunction(signature, rows)
     }
 
     private static func addExtraction(_ type: String, to library: inout FunctionLibrary) {
@@ -56,15 +80,12 @@ enum DocumentFunctions {
             library.add("\(type)_extract_path\(suffix)(\(type), text...) \(result)") {
                 try output(follow(Array($0.values.dropFirst()), from: $0.document(0)))
             }
-            library.addRows("\(type)_array_elements\(suffix)(\(type)) value:\(result)") {
-                try members($0, of: .array).map { [try output($1)] }
-            }
-            library.addRows("\(type)_each\(suffix)(\(type)) key:text value:\(result)") {
-                try members($0, of: .object).map { [.text($0), try output($1)] }
-            }
+            library.add(expansion("\(type)_array_elements\(suffix)(\(type)) value:\(result)", of: .array) { [try output($0.value)] })
+            library.add(
+                expansion("\(type)_each\(suffix)(\(type)) key:text value:\(result)", of: .object) { [.text($0.key), try output($0.value)] })
         }
-        library.addRows("\(type)_object_keys(\(type)) text") { try members($0, of: .object).map { [.text($0.key)] } }
-        library.add("\(type)_array_length(\(type)) int4") { .int(try members($0, of: .array).count) }
+        library.add(expansion("\(type)_object_keys(\(type)) text", of: .object) { [.text($0.key)] })
+        library.add("\(type)_array_length(\(type)) int4") { .int(try document($0, of: .array).memberCount()) }
         library.add("\(type)_typeof(\(type)) text") { .text("\(try $0.document(0).kind)") }
     }
 
@@ -82,10 +103,9 @@ enum DocumentFunctions {
 
     private static func withoutNulls(_ document: PostgresJSON) throws -> PostgresJSON {
         switch document.kind {
-        case .array: try PostgresJSON(elements: document.elements().map(withoutNulls), separator: ",")
+        case .array: try document.mappingElements(separator: ",", withoutNulls)
         case .object:
-            try PostgresJSON(
-                members: document.members().filter { $1.kind != .null }.map { ($0, try withoutNulls($1)) }, colon: ":", separator: ",")
+            try PostgresJSON(members: document.members(withoutNulls).filter { $1.kind != .null }, colon: ":", separator: ",")
         case .string: try document.canonical()
         default: document
         }
@@ -96,8 +116,8 @@ enum DocumentFunctions {
         var text = Array(document.text.prefix(1))
         for (index, (key, value)) in try document.members().enumerated() {
             text += (index > 0 ? [44, 10] : [10]) + [UInt8](repeating: 32, count: indent + 4)
-            if document.kind == .object { text += PostgresJSON(string: key).text + ": ".utf8 }
-            text += try pretty(value, indent: indent + 4)
+            if document.kind == .object { text += try PostgresJSON(string: key).text + ": ".utf8 }
+            text += try FunctionMeter.scope { try pretty(value, indent: indent + 4) }
             try PostgresValueLimits.check(bytes: text.count)
         }
         return text + [10] + [UInt8](repeating: 32, count: indent) + document.text.suffix(1)
@@ -108,10 +128,12 @@ enum DocumentFunctions {
         guard whole.kind == part.kind else { return false }
         if whole.kind == .number { return try PostgresType.numeric.compare(whole.value, part.value) == 0 }
         guard whole.isContainer else { return whole.text == part.text }
-        let members = try whole.members()
-        return try part.members().allSatisfy { wanted in
-            try budget.spend(members.count)
-            return try members.contains { try $0.key == wanted.key && contains($0.value, wanted.value, &budget) }
+        return try FunctionMeter.scope {
+            let members = try whole.members()
+            return try part.members().allSatisfy { wanted in
+                try budget.spend(members.count)
+                return try members.contains { try $0.key == wanted.key && contains($0.value, wanted.value, &budget) }
+            }
         }
     }
 
@@ -124,7 +146,7 @@ enum DocumentFunctions {
     private static func addTests(to library: inout FunctionLibrary) {
         for (name, index) in [("@>", 0), ("<@", 1)] {
             library.add("\(name)(jsonb, jsonb) bool") { call in
-                var budget = WorkBudget(call.context)
+                var budget = WorkBudget()
                 let (whole, part) = (try call.document(index), try call.document(1 - index))
                 return .boolean(
                     try contains(whole, whole.kind == .array && !part.isContainer ? PostgresJSON(elements: [part]) : part, &budget))
@@ -212,7 +234,11 @@ enum DocumentFunctions {
 
 extension FunctionArguments {
     /// The argument as `to_json` converts it.
-    func json(_ index: Int) throws -> PostgresJSON { try types[index].json(self[index], context) }
+    func json(_ index: Int) throws -> PostgresJSON {
+        let document = try FunctionMeter.scope { try types[index].json(self[index], context) }
+        try FunctionMeter.charge(document.text.count)
+        return document
+    }
 
     /// The arguments at `index` and after it, as a key and a value.
     func member(_ index: Int) throws -> PostgresJSON.Member {

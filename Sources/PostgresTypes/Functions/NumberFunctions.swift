@@ -1,5 +1,6 @@
 import Glibc
 import PatinaCore
+import PatinaSQLite
 
 /// Arithmetic and the mathematical functions.
 enum NumberFunctions {
@@ -148,5 +149,9 @@ extension FunctionArguments {
     func interval(_ index: Int) throws -> PostgresInterval { try PostgresInterval(self[index]) }
     func document(_ index: Int) throws -> PostgresJSON { try PostgresJSON(self[index]) }
     /// The argument in its text format.
-    func printed(_ index: Int) throws -> [UInt8] { try types[index].text(self[index], context) }
+    func printed(_ index: Int) throws -> [UInt8] {
+        let text = try FunctionMeter.scope { try types[index].text(self[index], context) }
+        try FunctionMeter.charge(text.count - self[index].contentBytes)
+        return text
+    }
 }

@@ -12,15 +12,16 @@ enum PatternFunctions {
                 }
                 library.add(signatures("~~") + (ignoresCase ? "" : ";\(prefix)~~(bytea, bytea) bool")) { call in
                     func folded(_ index: Int) throws -> [UInt8] {
-                        ignoresCase ? [UInt8](scalars: try call.bytes(index).scalars.map(\.lowercase)) : try call.bytes(index)
+                        ignoresCase ? [UInt8](scalars: try call.bytes(index).scalars.lazy.map(\.lowercase)) : try call.bytes(index)
                     }
-                    return .boolean(try like(folded(0), folded(1), isBinary: call.types[0] == .bytea, call.context) == expected)
+                    return .boolean(try like(folded(0), folded(1), isBinary: call.types[0] == .bytea) == expected)
                 }
                 library.add(signatures("~")) { .boolean(try matches($0, flags: ignoresCase ? "i" : "").found.isEmpty != expected) }
             }
         }
         library.add("like_escape(text, text) text") { call in
             let escape = try escapeCharacter(call, 1)
+            try FunctionMeter.charge(8 * call.bytes(0).count)
             var (text, isEscaped): ([Unicode.Scalar], Bool) = ([], false)
             for scalar in try call.bytes(0).scalars {
                 let escapes = !isEscaped && scalar == escape
@@ -34,7 +35,7 @@ enum PatternFunctions {
     }
 
     private static func escapeCharacter(_ call: FunctionArguments, _ index: Int) throws -> Unicode.Scalar? {
-        let escape = call.count > index ? try call.bytes(index).scalars : ["\\"]
+        let escape = call.count > index ? try call.bytes(index).scalarArray() : ["\\"]
         guard escape.count <= 1 else {
             throw PostgresError("22025", "invalid escape string", hint: "Escape string must be empty or one character.")
         }
@@ -42,9 +43,9 @@ enum PatternFunctions {
     }
 
     /// Only the last `%` is ever retried, so the work is at most the length of the text times that of the pattern.
-    private static func like(_ text: [UInt8], _ pattern: [UInt8], isBinary: Bool, _ context: FunctionContext) throws -> Bool {
+    private static func like(_ text: [UInt8], _ pattern: [UInt8], isBinary: Bool) throws -> Bool {
         func next(_ offset: Int) -> Int { isBinary ? offset + 1 : text.offset(after: 1, from: offset) }
-        var (budget, offset, index) = (WorkBudget(context), 0, 0)
+        var (budget, offset, index) = (WorkBudget(), 0, 0)
         var retry: (offset: Int, index: Int)?
         while offset < text.count {
             try budget.spend()
@@ -70,6 +71,7 @@ enum PatternFunctions {
 
     private static func similar(_ call: FunctionArguments) throws -> Value {
         let escape = try escapeCharacter(call, 1)
+        try FunctionMeter.reserve(6 * call.bytes(0).count)
         var (text, isEscaped, isInBrackets) = ("^(?:", false, false)
         for scalar in try call.bytes(0).scalars {
             if isEscaped {
@@ -96,11 +98,11 @@ enum PatternFunctions {
     private static func matches(_ call: FunctionArguments, flags: String, usesGroups: Bool = false) throws -> (
         text: [Unicode.Scalar], found: [Match]
     ) {
-        let (text, source) = (try call.bytes(0).scalars, try call.bytes(1))
+        let (text, source) = (try call.bytes(0).scalarArray(), try call.bytes(1))
         let cached = (call.context.lastPattern as? PostgresPattern).flatMap { $0.source == source && $0.flags == flags ? $0 : nil }
         let pattern = try cached ?? PostgresPattern(source, flags: flags)
         call.context.lastPattern = pattern
-        var (budget, start, found): (WorkBudget, Int, [Match]) = (WorkBudget(call.context), 0, [])
+        var (budget, start, found): (WorkBudget, Int, [Match]) = (WorkBudget(), 0, [])
         while start <= text.count, let match = try pattern.match(text, from: start, &budget), let whole = match[0] {
             // PostgreSQL divides a match among groups by other rules, which agree with these unless the division is ambiguous.
             if usesGroups, pattern.groupCount > 0,
@@ -110,6 +112,7 @@ enum PatternFunctions {
             {
                 throw PostgresError.unsupported("a regular expression whose groups can divide the match in several ways")
             }
+            try FunctionMeter.charge(48 + 24 * match.count)
             found.append(match)
             try PostgresValueLimits.check(elements: found.count * match.count)
             guard flags.contains("g") else { break }
@@ -130,11 +133,13 @@ enum PatternFunctions {
     private static func groups(_ call: FunctionArguments, flags: String) throws -> [[Value]] {
         let (text, found) = try matches(call, flags: flags, usesGroups: true)
         try PostgresValueLimits.check(bytes: found.joined().reduce(0) { $0 + ($1?.count ?? 0) } / 2)
+        try FunctionMeter.charge(found.reduce(0) { $0 + 48 + 56 * $1.count })
         return found.map { match in match.dropFirst(match.count > 1 ? 1 : 0).map { $0.map { .text([UInt8](scalars: text[$0])) } ?? .null } }
     }
 
     private static func pieces(_ call: FunctionArguments) throws -> [Value] {
         let (text, found) = try matches(call, flags: flags(call, 2) + "g")
+        try FunctionMeter.charge(56 * found.count)
         var (pieces, start): ([Value], Int) = ([], 0)
         for case let whole? in found.map({ $0[0] }) where whole.lowerBound < text.count && whole.upperBound > start {
             pieces.append(.text([UInt8](scalars: text[start..<whole.lowerBound])))
@@ -149,16 +154,16 @@ enum PatternFunctions {
         library.add("regexp_match(text, text, text?) _text") {
             try groups($0, flags: flags($0, 2)).first.map { PostgresArray($0).value } ?? .null
         }
-        library.addRows("regexp_matches(text, text, text?) _text") {
-            try groups($0, flags: flags($0, 2, allowsGlobal: true)).map { [PostgresArray($0).value] }
+        library.addColumn("regexp_matches(text, text, text?) _text") {
+            try groups($0, flags: flags($0, 2, allowsGlobal: true)).map { PostgresArray($0).value }
         }
         library.add("regexp_split_to_array(text, text, text?) _text") { try PostgresArray(pieces($0)).checkedValue }
-        library.addRows("regexp_split_to_table(text, text, text?) text") { try pieces($0).map { [$0] } }
+        library.addColumn("regexp_split_to_table(text, text, text?) text") { try pieces($0) }
         library.add("regexp_replace(text, text, text, text?) text") { call in
             let replacement = try call.bytes(2)
             let usesGroups = zip(replacement, replacement.dropFirst()).contains { $0 == 92 && $1.isDigit }
             let (text, found) = try matches(call, flags: flags(call, 3, allowsGlobal: true), usesGroups: usesGroups)
-            var (result, start, budget): ([UInt8], Int, WorkBudget) = ([], 0, WorkBudget(call.context))
+            var (result, start, budget): ([UInt8], Int, WorkBudget) = ([], 0, WorkBudget())
             for match in found {
                 guard let whole = match[0] else { continue }
                 try budget.spend(replacement.count)

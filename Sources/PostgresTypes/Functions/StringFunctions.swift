@@ -38,6 +38,7 @@ enum StringFunctions {
     static func split(_ text: [UInt8], at separator: [UInt8]) throws -> [[UInt8]] {
         var (parts, start): ([[UInt8]], Int) = ([], 0)
         while !separator.isEmpty, let end = find(separator, in: text, from: start) {
+            try FunctionMeter.charge(48 + end - start)
             parts.append(Array(text[start..<end]))
             try PostgresValueLimits.check(elements: parts.count)
             start = end + separator.count
@@ -65,14 +66,15 @@ enum StringFunctions {
             .int(try $0.bytes(0).count)
         }
         library.add("bit_length(text) int4;bit_length(bytea) int4") { .int(try $0.bytes(0).count * 8) }
-        library.add("lower(text) text") { .text([UInt8](scalars: try $0.bytes(0).scalars.map(\.lowercase))) }
-        library.add("upper(text) text") { .text([UInt8](scalars: try $0.bytes(0).scalars.map(\.uppercase))) }
+        library.add("lower(text) text") { .text([UInt8](scalars: try $0.bytes(0).scalars.lazy.map(\.lowercase))) }
+        library.add("upper(text) text") { .text([UInt8](scalars: try $0.bytes(0).scalars.lazy.map(\.uppercase))) }
         library.add("initcap(text) text") { call in
-            let text = try call.bytes(0).scalars
-            return .text([UInt8](scalars: zip([" "] + text, text).map { $0.isAlphanumeric ? $1.lowercase : $1.uppercase }))
+            let text = try call.bytes(0)
+            return .text(
+                [UInt8](scalars: zip(([32] + text).scalars, text.scalars).lazy.map { $0.isAlphanumeric ? $1.lowercase : $1.uppercase }))
         }
         library.add("reverse(text) text") { .text([UInt8](scalars: try $0.bytes(0).scalars.reversed())) }
-        library.add("ascii(text) int4") { .integer(Int64(try $0.string(0).unicodeScalars.first?.value ?? 0)) }
+        library.add("ascii(text) int4") { .integer(Int64(try $0.bytes(0).prefix(4).string.unicodeScalars.first?.value ?? 0)) }
         library.add("chr(int4) text") { call in
             let code = try call.int(0)
             guard code > 0, let scalar = Unicode.Scalar(code) else {
@@ -83,7 +85,7 @@ enum StringFunctions {
         library.add("repeat(text, int4) text") { call in
             let (text, count) = (try call.bytes(0), max(0, try call.int(1)))
             try PostgresValueLimits.check(bytes: text.count * count)
-            return .text(text.isEmpty ? [] : Array(repeatElement(text, count: count).joined()))
+            return .text(text.repeated(count))
         }
     }
 
@@ -119,20 +121,24 @@ enum StringFunctions {
         }
         for name in ["btrim", "ltrim", "rtrim"] {
             library.add("\(name)(text, text?) text") { call in
-                let unwanted = Set(call.count > 1 ? try call.bytes(1).scalars : [" "])
+                let characters = call.count > 1 ? try call.bytes(1) : [32]
+                try FunctionMeter.charge(12 * characters.count)
+                let unwanted = Set(characters.scalars)
                 var text = try call.bytes(0).scalars[...]
-                while name != "rtrim", let first = text.first, unwanted.contains(first) { text.removeFirst() }
-                while name != "ltrim", let last = text.last, unwanted.contains(last) { text.removeLast() }
+                while name != "rtrim", let first = text.first, unwanted.contains(first) { text = text.dropFirst() }
+                while name != "ltrim", let last = text.last, unwanted.contains(last) { text = text.dropLast() }
                 return .text([UInt8](scalars: text))
             }
         }
         for name in ["lpad", "rpad"] {
             library.add("\(name)(text, int4, text?) text") { call in
-                let (width, fill) = (max(0, try call.int(1)), call.count > 2 ? try call.bytes(2).scalars : [" "])
+                let (width, fill) = (max(0, try call.int(1)), call.count > 2 ? try call.bytes(2) : [32])
                 try PostgresValueLimits.check(bytes: width)
                 let text = try substring(call, from: 1, count: width)
-                let padding = [UInt8](
-                    scalars: (0..<(fill.isEmpty ? 0 : max(0, width - text.characterCount))).lazy.map { fill[$0 % fill.count] })
+                guard fill.characterCount > 0 else { return try result(text, call) }
+                let (times, rest) = max(0, width - text.characterCount).quotientAndRemainder(dividingBy: fill.characterCount)
+                try PostgresValueLimits.check(bytes: times * fill.count)
+                let padding = fill.repeated(times) + fill[..<fill.offset(after: rest)]
                 return try result(name == "lpad" ? padding + text : text + padding, call)
             }
         }
@@ -158,9 +164,10 @@ enum StringFunctions {
             return .text(abs(position) > parts.count ? [] : parts[position > 0 ? position - 1 : parts.count + position])
         }
         library.add("translate(text, text, text) text") { call in
-            let replacements = try call.bytes(2).scalars
+            let replacements = try call.bytes(2).scalarArray()
+            try FunctionMeter.charge(32 * call.bytes(1).count + (replacements.allSatisfy(\.isASCII) ? 0 : 4 * call.bytes(0).count))
             let positions = Dictionary(zip(try call.bytes(1).scalars, 0...)) { first, _ in first }
-            let text: [Unicode.Scalar] = try call.bytes(0).scalars.compactMap { scalar in
+            let text = try call.bytes(0).scalars.lazy.compactMap { scalar -> Unicode.Scalar? in
                 guard let index = positions[scalar] else { return scalar }
                 return index < replacements.count ? replacements[index] : nil
             }
@@ -173,7 +180,7 @@ enum StringFunctions {
     }
 
     private static func addQuoting(to library: inout FunctionLibrary) {
-        library.add("quote_ident(text) text") { try result(Array(PostgresIdentifier.quoted($0.string(0)).utf8), $0) }
+        library.add("quote_ident(text) text") { try result(Array(PostgresIdentifier.quoted($0.bytes(0).string).utf8), $0) }
         for type in ["text", "anyelement"] {
             library.add("quote_literal(\(type)) text stable;quote_nullable(\(type)) text stable lax") { call in
                 call[0].isSQLNull
@@ -214,7 +221,7 @@ enum StringFunctions {
                 guard let name = item else { throw PostgresError("22004", "null values cannot be formatted as an SQL identifier") }
                 item = Array(PostgresIdentifier.quoted(name.string).utf8)
             }
-            try PostgresValueLimits.check(bytes: Int(width ?? 0))
+            try PostgresValueLimits.check(bytes: text.count + Int(width ?? 0))
             let padding = [UInt8](repeating: 32, count: max(0, Int(width ?? 0) - (item ?? []).characterCount))
             text += isLeft ? (item ?? []) + padding : padding + (item ?? [])
         }
@@ -224,6 +231,7 @@ enum StringFunctions {
         library.add("md5(text) text;md5(bytea) text") { .text(hexadecimalString(md5(try $0.bytes(0)))) }
         library.add("encode(bytea, text) text") { call in
             let bytes = try call.bytes(0)
+            try FunctionMeter.reserve(4 * bytes.count)
             switch try call.string(1).lowercased() {
             case "hex": return try result(Array(hexadecimalString(bytes).utf8), call)
             case "escape": return try result(PostgresType.escaped(bytes, keeping: 1...127), call)

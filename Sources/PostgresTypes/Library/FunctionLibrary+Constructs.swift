@@ -80,8 +80,7 @@ extension FunctionLibrary {
         return BoundFunction(isAll ? "all" : "any", types, .bool, isStrict: false) { call in
             if call[1].isSQLNull { return .null }
             var result = Value.boolean(isAll)
-            for (index, element) in try call.array(1).elements.enumerated() {
-                if index & 255 == 255 { try call.context.checkInterrupt() }
+            for element in try call.array(1).elements {
                 let answer = try comparison.call([call[0], element], call.context)
                 if answer == .boolean(!isAll) { return answer }
                 if answer.isSQLNull { result = .null }
@@ -120,14 +119,17 @@ private struct SortingAccumulator: PostgresAccumulator {
             key += identity
         }
         size += values.reduce(key.count + 16) { $0 + $1.packedSize }
-        try PostgresValueLimits.check(bytes: size)
+        try PostgresValueLimits.check(stateBytes: size)
+        try FunctionMeter.keep(values.heldBytes + key.heldBytes * (isDistinct ? 2 : 1))
         rows.append((key, values))
     }
 
     func result(_ call: FunctionArguments) throws -> Value {
         var accumulator = make()
+        let state = HeldMemory.make(for: call.context)
+        defer { withExtendedLifetime(state) {} }
         for row in rows.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-            try accumulator.add(aggregate.arguments(row.values, call.context))
+            try FunctionMeter.scope(state: state) { try accumulator.add(aggregate.metered(row.values, call.context)) }
         }
         return try accumulator.result(aggregate.arguments([], call.context))
     }

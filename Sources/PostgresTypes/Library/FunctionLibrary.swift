@@ -33,11 +33,12 @@ package struct FunctionLibrary: Sendable {
 
     /// Adds a set-returning function that computes all its rows at once.
     package mutating func addRows(_ signature: String, _ body: @escaping @Sendable (FunctionArguments) throws -> [[Value]]) {
-        let rows: PostgresFunction.Body = .rows { call in
-            var rows = try body(call).makeIterator()
-            return { rows.next() }
-        }
-        add(PostgresFunction(signature, rows))
+        add(PostgresFunction(signature, .rows { try $0.rows(body($0)) }))
+    }
+
+    /// The same for a function with one column.
+    mutating func addColumn(_ signature: String, _ body: @escaping @Sendable (FunctionArguments) throws -> [Value]) {
+        add(PostgresFunction(signature, .rows { try $0.rows(body($0)) }))
     }
 
     package var names: [String] { overloads.keys.sorted() }

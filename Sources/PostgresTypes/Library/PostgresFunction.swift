@@ -1,4 +1,5 @@
 import PatinaCore
+import PatinaSQLite
 
 /// The arguments of one call, in their working forms, with the types that resolution gave them.
 package struct FunctionArguments {
@@ -15,11 +16,40 @@ package struct FunctionArguments {
     package func bool(_ index: Int) throws -> Bool { try integer(index) != 0 }
     package func double(_ index: Int) throws -> Double { try self[index].asDouble() }
     package func bytes(_ index: Int) throws -> [UInt8] { try self[index].asBytes() }
-    package func string(_ index: Int) throws -> String { String(decoding: try bytes(index), as: UTF8.self) }
     package func array(_ index: Int) throws -> PostgresArray { try PostgresArray(decoding: self[index]) }
+
+    /// A name, a unit or a list of options. The charge covers splitting it into words.
+    package func string(_ index: Int) throws -> String {
+        let text = try bytes(index)
+        try FunctionMeter.charge(PostgresValueLimits.parsedNameFactor * text.count)
+        return text.string
+    }
+
+    /// Returns the values as rows of `width` columns, and charges them for as long as the source exists.
+    package func rows(_ values: [Value], width: Int = 1) throws -> PostgresFunction.RowSource {
+        var rest = values[...]
+        return try rows(holding: values.heldBytes) {
+            defer { rest = rest.dropFirst(width) }
+            return rest.isEmpty ? nil : Array(rest.prefix(width))
+        }
+    }
+
+    /// Returns the rows one at a time, and charges them for as long as the source exists.
+    package func rows(_ all: [[Value]]) throws -> PostgresFunction.RowSource {
+        var rest = all.makeIterator()
+        return try rows(holding: all.reduce(0) { $0 + $1.heldBytes }) { rest.next() }
+    }
+
+    /// Ends the function's work: the charge for what the source holds replaces those for computing it.
+    func rows(holding bytes: Int, _ source: @escaping PostgresFunction.RowSource) throws -> PostgresFunction.RowSource {
+        FunctionMeter.releaseScope()
+        let memory = HeldMemory.make(for: context)
+        try memory.add(bytes)
+        return { try withExtendedLifetime(memory, source) }
+    }
 }
 
-/// The state of an aggregate for one group.
+/// The state of an aggregate for one group. One that keeps more than a row charges it with `FunctionMeter.keep`.
 package protocol PostgresAccumulator {
     mutating func add(_ arguments: FunctionArguments) throws
     /// Window functions call this between rows. `call` has the types and the context, but no values.
@@ -58,6 +88,8 @@ package struct PostgresFunction: Sendable {
     /// Whether a NULL argument gives NULL, or no rows, without a call. A strict aggregate skips rows whose first argument is NULL.
     package var isStrict = true
     package var volatility = Volatility.immutable
+    /// False for a function that only passes its arguments on to others, which are charged for them.
+    package var copiesArguments = true
     /// The SQLite operator or function (`=`, `||`, `count`, `min`) that gives the same answer for the working forms, so that the body
     /// need not be called. The operands of comparisons, `min` and `max` need the `ordering` of their type.
     package var native: String?
@@ -127,15 +159,30 @@ package struct BoundFunction: Sendable {
         FunctionArguments(values: values, types: argumentTypes, resultType: resultType, context: context)
     }
 
-    package func call(_ values: [Value], _ context: FunctionContext) throws -> Value {
+    package func call(_ values: [Value], _ context: FunctionContext) throws -> Value { try call(context) { values } }
+
+    /// Calls the function in a scope of the meter. The results of the calls in `operands` are charged until this call returns.
+    package func call(_ context: FunctionContext, operands: () throws -> [Value]) throws -> Value {
         guard case .scalar(let body) = function.body else { throw PostgresError("XX000", "\(function.name) is not a scalar function") }
-        if function.isStrict, values.contains(where: \.isSQLNull) { return .null }
-        return try body(arguments(values, context))
+        let result: Value = try FunctionMeter.scope(context) {
+            let values = try operands()
+            if function.isStrict, values.contains(where: \.isSQLNull) { return .null }
+            return try body(metered(values, context))
+        }
+        try FunctionMeter.charge(result.contentBytes)
+        return result
+    }
+
+    /// The arguments of a call that is about to start in a new scope.
+    func metered(_ values: [Value], _ context: FunctionContext) throws -> FunctionArguments {
+        try context.checkInterrupt()
+        if function.copiesArguments { try FunctionMeter.reserve(values.reduce(0) { $0 + 16 + $1.contentBytes }) }
+        return arguments(values, context)
     }
 
     package func rows(_ values: [Value], _ context: FunctionContext) throws -> PostgresFunction.RowSource {
         guard case .rows(let body) = function.body else { throw PostgresError("XX000", "\(function.name) does not return a set") }
         if function.isStrict, values.contains(where: \.isSQLNull) { return { nil } }
-        return try body(arguments(values, context))
+        return try FunctionMeter.scope(context) { try body(metered(values, context)) }
     }
 }

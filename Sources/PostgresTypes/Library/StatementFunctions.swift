@@ -23,20 +23,29 @@ package final class StatementFunctions: FunctionHost {
         let function: BoundFunction
         let context: FunctionContext
         var accumulator: any PostgresAccumulator
+        let memory: HeldMemory
+        /// Any aggregate may keep one row, as `max` does.
+        var largestRow = 0
 
         init(_ function: BoundFunction, _ context: FunctionContext) throws {
             guard case .aggregate(let make) = function.function.body else {
                 throw PostgresError("XX000", "\(function.function.name) is not an aggregate")
             }
             (self.function, self.context, accumulator) = (function, context, make())
+            memory = HeldMemory.make(for: context)
         }
 
         func step(_ arguments: [Value]) throws {
             if function.function.isStrict, arguments.first?.isSQLNull == true { return }
-            try accumulator.add(function.arguments(arguments, context))
+            let bytes = arguments.heldBytes
+            if bytes > largestRow {
+                try memory.add(bytes - largestRow)
+                largestRow = bytes
+            }
+            try FunctionMeter.scope(context, state: memory) { try accumulator.add(function.metered(arguments, context)) }
         }
 
-        func value() throws -> Value { try accumulator.result(function.arguments([], context)) }
+        func value() throws -> Value { try FunctionMeter.scope(context) { try accumulator.result(function.arguments([], context)) } }
     }
 
     private final class Rows: HostedRows {

@@ -30,8 +30,11 @@ package struct PostgresArray: Hashable, Sendable {
             Dimension(count: Int(try cursor.bigEndian(Int32.self)), lowerBound: Int(try cursor.bigEndian(Int32.self)))
         }
         elements = []
-        while !cursor.isAtEnd { elements.append(try cursor.packedValue()) }
-        guard try Self.count(of: dimensions) == elements.count else { throw value.misfit("an array") }
+        let count = try Self.count(of: dimensions)
+        try FunctionMeter.charge(16 * count)
+        elements.reserveCapacity(count)
+        while !cursor.isAtEnd, elements.count < count { elements.append(try cursor.packedValue()) }
+        guard cursor.isAtEnd, elements.count == count else { throw value.misfit("an array") }
     }
 
     /// The number of elements. It fails if the dimensions are beyond the limits.
@@ -73,8 +76,10 @@ package struct PostgresArray: Hashable, Sendable {
     /// Converts the elements that are not NULL.
     func map(_ convert: (Value) throws -> Value) throws -> PostgresArray {
         var size = 0
-        let converted: [Value] = try elements.map {
-            let element = $0.isSQLNull ? .null : try convert($0)
+        try FunctionMeter.charge(16 * elements.count)
+        let converted: [Value] = try elements.map { original in
+            let element = original.isSQLNull ? .null : try FunctionMeter.scope { try convert(original) }
+            if element != original { try FunctionMeter.charge(element.heldBytes - 16) }
             size += element.packedSize
             try PostgresValueLimits.check(bytes: size)
             return element
@@ -88,6 +93,7 @@ package struct PostgresArray: Hashable, Sendable {
         guard rows.allSatisfy({ $0.dimensions == inner }) else {
             throw PostgresError("2202E", "multidimensional arrays must have array expressions with matching dimensions")
         }
+        try FunctionMeter.charge(rows.reduce(0) { $0 + 16 * $1.elements.count })
         return PostgresArray(rows.flatMap(\.elements), dimensions: [Dimension(count: rows.count)] + inner)
     }
 
@@ -105,7 +111,7 @@ package struct PostgresArray: Hashable, Sendable {
                 text.append(ascii(","))
                 text += repeatElement(ascii(open), count: ended)
             }
-            text += try print(element)
+            text += try FunctionMeter.scope { try print(element) }
             try PostgresValueLimits.check(bytes: text.count)
         }
         return text + repeatElement(ascii(close), count: max(1, dimensions.count))
@@ -178,13 +184,19 @@ extension [UInt8] {
 }
 
 extension TextCursor {
+    private mutating func packedBytes() throws -> [UInt8] {
+        let bytes = try take(Int(bigEndian(UInt32.self)))
+        try FunctionMeter.charge(bytes.heldBytes - 8)
+        return bytes
+    }
+
     fileprivate mutating func packedValue() throws -> Value {
         switch try bigEndian(UInt8.self) {
         case 0: .null
         case 1: .integer(try bigEndian(Int64.self))
         case 2: .real(Double(bitPattern: try bigEndian(UInt64.self)))
-        case 3: .text(try take(Int(bigEndian(UInt32.self))))
-        default: .blob(try take(Int(bigEndian(UInt32.self))))
+        case 3: .text(try packedBytes())
+        default: .blob(try packedBytes())
         }
     }
 }

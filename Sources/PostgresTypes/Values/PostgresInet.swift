@@ -11,7 +11,7 @@ struct PostgresInet {
     init(_ value: Value) throws { try self.init(text: value.asBytes(), type: .inet) }
 
     init(text: [UInt8], type: PostgresType) throws {
-        let parts = text.split(separator: ascii("/"), omittingEmptySubsequences: false)
+        let parts = text.split(separator: ascii("/"), maxSplits: 2, omittingEmptySubsequences: false)
         let isVersion6 = text.contains(ascii(":"))
         var host = parts[0].string
         // A network may leave out its last bytes: `10/8`.

@@ -17,11 +17,13 @@ struct PostgresJSON {
 
     init(parsing text: [UInt8]) throws {
         var cursor = TextCursor(text)
-        self.text = Array(try cursor.json(depth: 0))
+        let value = try cursor.json(depth: 0)
+        self.text = value.count == text.count ? text : Array(value)
         guard cursor.isAtEnd else { throw TextCursor.invalidJSON }
     }
 
-    init(string: [UInt8]) {
+    init(string: [UInt8]) throws {
+        try FunctionMeter.reserve(2 * (string.count + 5 * string.count { $0 < 32 }))
         var text: [UInt8] = [34]
         for byte in string {
             switch byte {
@@ -43,7 +45,7 @@ struct PostgresJSON {
         var text = Array(("{" + padding).utf8)
         for (index, member) in members.enumerated() {
             if index > 0 { text += separator.utf8 }
-            text += Self(string: member.key).text
+            text += try Self(string: member.key).text
             text += colon.utf8
             text += member.value.text
             try PostgresValueLimits.check(bytes: text.count)
@@ -66,18 +68,86 @@ struct PostgresJSON {
 
     var isContainer: Bool { kind == .array || kind == .object }
 
-    /// The members of an object, or the elements of an array with empty keys. A scalar has none.
+    /// Reads the members of an object, or the elements of an array with empty keys, one at a time. A scalar has none.
+    struct MemberReader {
+        private var cursor: TextCursor
+        private let isObject: Bool
+        private var hasMore: Bool
+        private var count = 0
+
+        init(_ document: PostgresJSON) {
+            (cursor, isObject) = (TextCursor(document.text), document.kind == .object)
+            cursor.offset = 1
+            cursor.skipBlanks()
+            hasMore = !cursor.skip(isObject ? "}" : "]") && document.isContainer
+        }
+
+        mutating func next() throws -> Member? {
+            guard hasMore else { return nil }
+            try PostgresValueLimits.check(elements: count)
+            let (key, value) = try cursor.jsonMember(ofObject: isObject, depth: 1)
+            try FunctionMeter.spend(steps: 32 + key.count + value.count)
+            (hasMore, count) = (cursor.skip(","), count + 1)
+            return (isObject ? try PostgresJSON(valid: Array(key)).unquoted() : [], PostgresJSON(valid: Array(value)))
+        }
+    }
+
+    /// Holds only one member at a time, and releases what `body` charges for it.
+    func forEachMember(_ body: (Member) throws -> Void) throws {
+        var reader = MemberReader(self)
+        while let member = try reader.next() {
+            try FunctionMeter.scope {
+                try FunctionMeter.charge(member.value.text.count)
+                try body(member)
+            }
+        }
+    }
+
+    func memberCount() throws -> Int {
+        var (reader, count) = (MemberReader(self), 0)
+        while try reader.next() != nil { count += 1 }
+        return count
+    }
+
+    /// All members at once, which can take thirty times the memory of the text.
     func members() throws -> [Member] {
-        var cursor = TextCursor(text)
-        var members: [Member] = []
-        _ = try cursor.json(depth: 0) { key, value in
-            try PostgresValueLimits.check(elements: members.count)
-            members.append((key.isEmpty ? [] : try Self(valid: Array(key)).unquoted(), Self(valid: Array(value))))
+        var (reader, members) = (MemberReader(self), [Member]())
+        while let member = try reader.next() {
+            try FunctionMeter.charge(member.key.heldBytes + member.value.text.heldBytes)
+            members.append(member)
         }
         return members
     }
 
     func elements() throws -> [PostgresJSON] { try members().map(\.value) }
+
+    /// The members with converted values.
+    func members(_ convert: (PostgresJSON) throws -> PostgresJSON) throws -> [Member] {
+        var (members, size) = (try members(), 0)
+        for index in members.indices {
+            members[index].value = try FunctionMeter.scope { [value = members[index].value] in try convert(value) }
+            size += members[index].value.text.count
+            try PostgresValueLimits.check(bytes: size)
+        }
+        return members
+    }
+
+    /// The array with converted elements, of which it holds only one at a time.
+    func mappingElements(separator: String = ", ", _ convert: (PostgresJSON) throws -> PostgresJSON) throws -> PostgresJSON {
+        var (reader, text, size) = (MemberReader(self), [ascii("[")], 0)
+        while let element = try reader.next()?.value {
+            let converted = try FunctionMeter.scope {
+                try FunctionMeter.charge(element.text.count)
+                return try convert(element).text
+            }
+            if size > 0 { text += separator.utf8 }
+            size += converted.count
+            try PostgresValueLimits.check(bytes: size)
+            text += converted
+        }
+        text.append(ascii("]"))
+        return Self(valid: text)
+    }
 
     /// The content of a string.
     func unquoted() throws -> [UInt8] {
@@ -113,17 +183,10 @@ struct PostgresJSON {
     func canonical() throws -> PostgresJSON {
         switch kind {
         case .null, .boolean: return self
-        case .string: return text.contains(92) ? Self(string: try unquoted()) : self
-        case .number: return Self(valid: try PostgresNumeric(text: text).text)
-        case .array, .object:
-            var size = 0
-            let members: [Member] = try members().map { key, value in
-                let value = try value.canonical()
-                size += value.text.count
-                try PostgresValueLimits.check(bytes: size)
-                return (key, value)
-            }
-            return kind == .array ? try Self(elements: members.map(\.value)) : try Self(sorting: members)
+        case .string: return text.contains(92) ? try Self(string: unquoted()) : self
+        case .number: return text.count < 20 && text.allSatisfy(\.isDigit) ? self : Self(valid: try PostgresNumeric(text: text).text)
+        case .array: return try mappingElements { try $0.canonical() }
+        case .object: return try Self(sorting: members { try $0.canonical() })
         }
     }
 
@@ -141,10 +204,14 @@ extension TextCursor {
 
     private mutating func skipJSONBlanks() { while next == 32 || next == 10 || next == 13 || next == 9 { offset += 1 } }
 
-    /// Validates one value with the white space around it, and reports the members of a container.
-    fileprivate mutating func json(
-        depth: Int, _ report: ((_ key: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) throws -> Void)? = nil
-    ) throws -> ArraySlice<UInt8> {
+    fileprivate mutating func jsonMember(ofObject: Bool, depth: Int) throws -> (key: ArraySlice<UInt8>, value: ArraySlice<UInt8>) {
+        let key = ofObject ? try json(depth: depth) : []
+        if ofObject, key.first != 34 || !skip(":") { throw Self.invalidJSON }
+        return (key, try json(depth: depth))
+    }
+
+    /// Validates one value with the white space around it.
+    fileprivate mutating func json(depth: Int) throws -> ArraySlice<UInt8> {
         try PostgresValueLimits.check(depth: depth)
         skipJSONBlanks()
         let start = offset
@@ -152,12 +219,7 @@ extension TextCursor {
             let isObject = bytes[start] == ascii("{")
             skipJSONBlanks()
             if !skip(isObject ? "}" : "]") {
-                repeat {
-                    let key = isObject ? try json(depth: depth + 1) : []
-                    if isObject, key.first != 34 || !skip(":") { throw Self.invalidJSON }
-                    let value = try json(depth: depth + 1)
-                    try report?(key, value)
-                } while skip(",")
+                repeat { _ = try jsonMember(ofObject: isObject, depth: depth + 1) } while skip(",")
                 guard skip(isObject ? "}" : "]") else { throw Self.invalidJSON }
             }
         } else if !(next == 34

@@ -34,7 +34,7 @@ struct PostgresPattern {
 
     init(_ source: [UInt8], flags: String) throws {
         guard source.count <= PostgresValueLimits.patternInstructions else { throw Self.invalid("regular expression is too complex") }
-        (self.source, self.flags, pattern) = (source, flags, source.scalars)
+        (self.source, self.flags, pattern) = (source, flags, try source.scalarArray())
         var options = flags
         if source.starts(with: "(?".utf8), source.count > 2, source[2].isLetter, let end = pattern.firstIndex(of: ")") {
             options += [UInt8](scalars: pattern[2..<end]).string

@@ -81,7 +81,8 @@ import Testing
             all.append(update)
             // A load does not name the deleted rows.
             (all.services, all.checks) = (all.services.filter { $1 != nil }, all.checks.filter { $1 != nil })
-            (all.records, all.claims) = (all.records.filter { $1 != nil }, all.claims.filter { $1 })
+            for (name, record) in all.records where record == nil { all.records[name] = nil }
+            for (name, isClaimed) in all.claims where !isClaimed { all.claims[name] = nil }
             followed.apply(update)
             reloaded.apply(all)
             let fresh = ServiceCatalogue(now: 1)

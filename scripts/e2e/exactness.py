@@ -56,7 +56,8 @@ def test_the_catalog_keeps_normalization_forms_apart(workspace: Workspace) -> No
 
     ports("web", [])
     one, two = COMPOSED, DECOMPOSED
-    for port, (node, key, name) in enumerate([(one, one, "web"), (one, two, "web"), (two, one, "web"), (one, "a", one), (one, "b", two)], 1):
+    instances = [(one, one, "web"), (one, two, "web"), (two, one, "web"), (one, "a", one), (one, "b", two)]
+    for port, (node, key, name) in enumerate(instances, 1):
         service = {"ID": key, "Service": name, "Port": port, "Tags": [key]}
         check_equal(put("catalog/register", {"Node": node, "Address": "192.0.2.1", "NodeMeta": {"k": node}, "Service": service}), 200, key)
     ports("web", [1, 2, 3])

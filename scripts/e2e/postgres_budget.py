@@ -8,6 +8,7 @@ from harness import Agent, Workspace, check, check_equal, wait_until
 from postgres_dialogues import converse
 from postgres_frames import Connection
 from postgres_server import Server, session
+from support.marks import nightly
 
 CAP = 512 << 20
 SLOW_SECONDS = 300
@@ -98,13 +99,14 @@ def test_a_timeout_stops_constant_expressions(workspace: Workspace) -> None:
     check(cpu_seconds(server) - before < 10, "the statement ran on after its timeout")
 
 
+@nightly
 def test_a_bulk_insert_fits_the_default_memory(workspace: Workspace) -> None:
     """The manual names 40,000 rows of five constants as the limit."""
     server = Server(workspace, "ash", shared=True)
     server.configure("perf", "memory_mb = 256")
     connection = patient(server.start())
     create(connection, "CREATE TABLE t (id int PRIMARY KEY, name text, price numeric(10, 2), sold bool, day date)")
-    row = "(#,'item #',#.25,true,'2020-01-01')"
+    row = "(#,'items',19.25,true,'2020-01-01')"
     answers(connection, "INSERT INTO t VALUES " + listed(row, 50_000, ","), "ERROR:53200")
     answers(connection, "INSERT INTO t VALUES " + listed(row, 40_000, ","), "[INSERT 0 40000]")
     check_unharmed(server, "the insert")

@@ -63,9 +63,13 @@ extension PostgresError {
         }
     }
 
+    /// What a reader makes of SQLITE_NOMEM.
+    private static let readerOutOfMemory = StoreError.sqlite(code: 7, message: "", sql: nil).ofReader
+
     private static func state(of error: StoreError) -> String {
         if error.isMigrationConflict || error == .outdatedPlan { return "40001" }
         if error == .notReadOnly { return "25006" }
+        if error.ofReader == readerOutOfMemory { return "53200" }
         if case .statementRefused = error { return "0A000" }
         // SQLite has one result code for all mistakes in a statement, so only its own messages identify its limits.
         if case .sqlite(1, let message, _) = error {

@@ -19,6 +19,7 @@ final class SharedSessionState: Sendable {
     let logger: Logger
     let identities: IdentityAllocator
     let locks = AdvisoryLocks()
+    let databaseNames = DatabaseNames()
     /// In microseconds since 1970.
     let startTime = wallClockMicroseconds()
     /// Statements that sleep or wait for an advisory lock.
@@ -48,7 +49,7 @@ final class SharedSessionState: Sendable {
         }) {
             return known
         }
-        let catalog = SchemaCatalog(schema.declared)
+        let catalog = SchemaCatalog(schema.declared, partOf: rights == nil ? nil : node.sessionSQL(for: .anonymous).schema().declared)
         catalogs.withLock { catalogs in
             // Revisions grow, and a session keeps the catalog that it still uses.
             catalogs.removeAll { $0.revision + 1 < schema.revision }

@@ -162,7 +162,7 @@ extension DDLTranslator {
 
     /// Adds the schema to the names of relations, so that a view does not depend on the search path, and returns those names.
     private func qualifyingRelations(in query: String) throws -> (text: String, reads: [String]) {
-        var (relations, commonTables): ([ParseNode], Set<String>) = ([], [])
+        var (relations, commonTables): ([ParseNode], BytewiseSet) = ([], [])
         _ = try ParseTree(query).statements.first?.node.contains { node in
             if let name = node.string("ctename") { commonTables.insert(name) }
             if node.has("relname") { relations.append(node) }

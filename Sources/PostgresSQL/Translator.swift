@@ -22,6 +22,7 @@ package struct Translator {
         let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
         let translation = Translation(scope: scope, context: context, parameterTypes: declared)
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
+        translation.emitter.allowsSubqueries = true
         let writes = WriteStages(translation)
         translation.commonWrites = writes
         let parts = try parts(of: statement, translation)
@@ -48,6 +49,7 @@ package struct Translator {
         result.readsCatalog = !translation.catalogUses.isEmpty
         result.volatileFunctions = translation.volatileFunctions.withoutRepeats
         result.planningError = translation.planningError
+        result.constantGrowth = translation.constantGrowth
         result.functions = translation.emitter.functions
         return result
     }

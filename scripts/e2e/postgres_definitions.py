@@ -111,6 +111,9 @@ def test_choice_of_stored_text(workspace: Workspace) -> None:
     execute(port, "CREATE INDEX folded ON t (lower(s))")
     plan = execute(port, "EXPLAIN SELECT a FROM t WHERE lower(s) = 'a'")
     check("folded" in str(plan), f"the plan is {plan}")
+    copies = ", ".join(["repeat(s, a)"] * 12)
+    execute(port, f"CREATE INDEX costly ON t (length(greatest({copies})))")
+    check(error_code(port, "INSERT INTO t VALUES (150000, repeat('a', 100))") in ("54000", "53200"), "the memory of a row is limited")
 
 
 def test_failing_expressions_do_not_stop_merges(workspace: Workspace) -> None:

@@ -54,7 +54,7 @@ package final class SchemaController: Controller {
         case .started:
             noteLag(in: context)
             note(.unknown, in: context)
-            note(expressions: .unknown, in: context)
+            if !context.readiness.isStandalone { note(expressions: .unknown, in: context) }
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }

@@ -58,7 +58,10 @@ package enum StoredExpressions {
 
         func program(_ definition: [UInt8]) throws -> Program {
             if let known = programs[definition] { return known }
-            let compiled = try CompiledExpression(ExpressionDefinition(decoding: String(decoding: definition, as: UTF8.self)))
+            // It has limits of its own, so that the result for a row does not depend on the cache.
+            let compiled = try FunctionMeter.stored {
+                try CompiledExpression(ExpressionDefinition(decoding: String(decoding: definition, as: UTF8.self)))
+            }
             // The statement outlives that of the client.
             let statement = try QueryMemory.uncharged { Result { try connection.prepareUncached(compiled.sql) } }.get()
             let program = (statement, FunctionBinding(StatementFunctions(compiled.functions, FunctionContext())), compiled.inputCount)
@@ -73,7 +76,9 @@ package enum StoredExpressions {
             guard values.count == inputCount else { throw PostgresError("42P02", "the stored expression takes \(inputCount) values") }
             defer { statement.clear() }
             for (offset, value) in ([binding.handle] + values).enumerated() { try statement.bind(Int32(offset + 1), value) }
-            do { return try statement.step() ? statement.value(0) : .null } catch { throw binding.takeFailure() ?? error }
+            return try FunctionMeter.stored { () throws -> Value in
+                do { return try statement.step() ? statement.value(0) : .null } catch { throw binding.takeFailure() ?? error }
+            }
         }
     }
 }

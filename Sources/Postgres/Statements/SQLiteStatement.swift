@@ -115,6 +115,13 @@ struct SQLiteStatement {
     private func keyword(_ keyword: String) -> Int? { texts.indices.first { depths[$0] == 0 && folded(texts[$0]) == keyword } }
 
     var parameterCount: Int { numbers.max() ?? 0 }
+    /// The folded words that stand where the name of a table can. SQLite also accepts a string there.
+    var possibleTables: [String] {
+        words.indices.filter { ["from", "join", "in", ",", "(", "."].contains(word($0 - 1)) }.map { index in
+            guard texts[index].utf8.first == UInt8(ascii: "'") else { return words[index] }
+            return folded(String(decoding: texts[index].utf8.dropFirst().dropLast(), as: UTF8.self).replacing("''", with: "'"))
+        }
+    }
     var changesSchema: Bool { ["create", "alter", "drop"].contains(word(verb)) }
     var writes: Bool { changesSchema || ["insert", "replace", "update", "delete"].contains(word(verb)) }
 
@@ -152,7 +159,7 @@ struct SQLiteStatement {
                 let end = (start + 2..<words.count).first(where: { words[$0] == ")" && depths[$0] == depths[start] + 1 })
             else { continue }
             let alias = word(end + 1) == "as" ? word(end + 2) : word(end + 1)
-            guard alias == name || name.filter({ !$0.isWhitespace }) == folded(texts[start...end].joined()) else { continue }
+            guard alias === name || name.filter({ !$0.isWhitespace }) === folded(texts[start...end].joined()) else { continue }
             if words[start] == "count" { return "INTEGER" }
             // A cast applies only the affinity of its type, so the result of any other one need not be a value of that type.
             let type = StoredType(declared: word(end - 1)).type
@@ -163,7 +170,7 @@ struct SQLiteStatement {
 
     /// Compiles a query against empty tables with the columns of a schema.
     static func describe(_ sql: String, in schema: DeclaredSchema) throws -> [DescribedColumn] {
-        let names = Set(SQLScanner.words(of: Array(sql.utf8)).map(folded))
+        let names = BytewiseSet(SQLScanner.words(of: Array(sql.utf8)).map(folded))
         let connection = try Connection(.file(":memory:"), readOnly: false, userStatementLimit: 1)
         defer { connection.close() }
         for table in schema.visibleTables where names.contains(folded(table.name)) {
@@ -179,7 +186,7 @@ struct SQLiteStatement {
     func parameterTypes(declared: [PostgresType], schema: DeclaredSchema) -> [PostgresType] {
         var types = (0..<parameterCount).map { $0 < declared.count ? declared[$0] : .unknown }
         guard types.contains(.unknown) else { return types }
-        let names = Set(words)
+        let names = BytewiseSet(words)
         let written = writes ? schema.table(named: word(target)) : nil
         let tables = (written.map { [$0] } ?? []) + schema.visibleTables.filter { names.contains(folded($0.name)) }
         let inserted = written.map(insertedColumns) ?? [:]
@@ -244,7 +251,7 @@ struct SQLiteStatement {
     /// Converts a row to the working forms of its columns' types.
     static func load(_ row: [Value], as types: [StoredType?], _ context: FunctionContext) throws -> [Value] {
         guard row.count == types.count else { throw PostgresError("40001", "the schema changed while the query was starting: try again") }
-        return try zip(row, types).map { value, type in
+        func convert(_ value: Value, _ type: StoredType?) throws -> Value {
             if value == .null { return value }
             if let type { return try type.load(value) }
             switch value {
@@ -252,6 +259,13 @@ struct SQLiteStatement {
             case .real: return .text(try PostgresType.float8.text(value, context))
             case .blob: return .text(try PostgresType.bytea.text(value, context))
             case .text, .null: return value
+            }
+        }
+        return try FunctionMeter.scope(context, isInterruptible: false) {
+            try zip(row, types).map { value, type in
+                let loaded = try FunctionMeter.scope { try convert(value, type) }
+                try FunctionMeter.charge(loaded.heldBytes - value.heldBytes)
+                return loaded
             }
         }
     }

@@ -19,8 +19,10 @@ package struct Translator {
 
     /// - Parameter parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
     package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
-        let translation = Translation(scope: scope, context: context, parameterTypes: parameterTypes?.map { $0.oid == 0 ? .unknown : $0 })
+        let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
+        let translation = Translation(scope: scope, context: context, parameterTypes: declared)
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
+        translation.emitter.allowsSubqueries = true
         let writes = WriteStages(translation)
         translation.commonWrites = writes
         let parts = try parts(of: statement, translation)
@@ -47,20 +49,31 @@ package struct Translator {
         result.readsCatalog = !translation.catalogUses.isEmpty
         result.volatileFunctions = translation.volatileFunctions.withoutRepeats
         result.planningError = translation.planningError
+        result.constantGrowth = translation.constantGrowth
         result.functions = translation.emitter.functions
         return result
     }
 
     /// Translates a check, an index expression or a generated column to plain SQLite over the stored values of the table's columns.
     /// - Parameter type: The type to which the result is assigned, if any.
+    /// - Returns: No SQL if SQLite lacks a function. `isExact` says whether it has PostgreSQL's results and errors for all values.
     package func storedExpression(
         _ expression: ParseNode, of table: Relation, as type: PostgresType? = nil
-    ) throws -> (sql: String, type: PostgresType) {
+    ) throws -> (sql: String?, isExact: Bool, type: PostgresType) {
         let (translation, level) = (Translation(scope: scope, context: context, parameterTypes: nil), QueryLevel(parent: nil))
         level.entries = [FromAnalyzer.entry(for: table, qualifier: nil, depth: 0)]
         var term = try ExpressionAnalyzer(translation: translation, level: level, clause: ExpressionAnalyzer.storedClause).term(expression)
         term = try type.map { try translation.argument(term, of: "the expression", as: $0) } ?? translation.typed(term)
-        return (try StoredExpressionEmitter(position: expression.start).sql(term), term.type)
+        let sql = try? StoredExpressionEmitter(position: expression.start).sql(term)
+        // SQLite's numbers have no scale, and a `real` is stored in its shortest decimal form.
+        return (sql, sql != nil && term.isExactInSQLite && term.type.kind != .numeric && term.type != .float4, term.type)
+    }
+
+    package func bindings(of query: ParseNode) throws -> QueryBindings {
+        let translation = Translation(scope: scope, context: context, parameterTypes: nil)
+        translation.bindings = QueryBindings()
+        _ = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(query)
+        return translation.bindings ?? QueryBindings()
     }
 
     /// Checks a column's default. Returns its working form if it is a constant, and nil if each INSERT has to evaluate it.

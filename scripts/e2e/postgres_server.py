@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import random
+import re
 import socket
 import struct
 import subprocess
@@ -36,7 +37,8 @@ class Server(Agent):
     def psql(self, sql: str, settings: str = "", password: str = "", expect: int | None = 0) -> str:
         arguments = ["psql", "-XAtw", "-v", "VERBOSITY=verbose", "-c", sql, f"host=127.0.0.1 port={self.port} user=app {settings}"]
         done = run(arguments, expect=expect, environment={"PGPASSWORD": password})
-        return (done.stdout + done.stderr).strip()
+        # psql names the database after the user, so tests with several users get the warning about a second name.
+        return (done.stdout + re.sub("WARNING: .* has the same data as .*\nHINT: .*\n", "", done.stderr)).strip()
 
     def metric(self, name: str) -> float:
         lines = Client(self.metrics_port).request("GET", "/metrics").text.splitlines()
@@ -132,7 +134,7 @@ def test_closed_without_authentication(workspace: Workspace) -> None:
 
 def test_idle_transaction_beside_replication(workspace: Workspace) -> None:
     """An idle transaction loses the writer to replication, and LISTEN delivers the keys of merged and local changes."""
-    ash = Server(workspace, "ash").start()
+    ash = Server(workspace, "ash", pg='lease_timeout = "1s"').start()
     birch = Server(workspace, "birch", ash).start()
     workspace.wait_for_members([ash, birch])
     (idle, _), (listener, _) = session(ash.port), session(ash.port)

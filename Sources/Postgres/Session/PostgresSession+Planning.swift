@@ -9,7 +9,7 @@ import PatinaStore
 extension PostgresSession {
     /// The schema as this transaction sees it.
     var schema: SessionSchema { transaction.handle?.schema ?? sql.schema() }
-    private var schemaRevision: UInt64 { transaction.handle?.schema.revision ?? sql.schemaRevision }
+    var schemaRevision: UInt64 { transaction.handle?.schema.revision ?? sql.schemaRevision }
 
     /// - Parameter charge: is set to the memory that the parsed statements need.
     func statements(of text: String, declaredTypes: [PostgresType]?, _ charge: SessionCharge) throws -> [ClientStatement] {
@@ -51,10 +51,13 @@ extension PostgresSession {
         var session = CatalogSession(user: control.request.user, database: control.request.database)
         session.searchPath = variables.effective.searchPath
         session.mayWrite = { !isReadOnly && rights?.write.covers(table: $0) ?? true }
+        session.mayRead = { rights?.mayRead($0) ?? true }
         session.mayChangeSchema = mayChangeSchema
         session.sequences = sequences
         session.sessionRows = { [weak self] in self?.rows(ofView: $0) ?? [] }
-        session.library = Self.library
+        session.allowsExpressionFunctions = schema.allowsExpressionFunctions
+        session.checkExpression = { try StoredExpressions.check($0) }
+        session.library = SessionFunctions.library
         let scope = CatalogScope(shared.catalog(of: schema, for: rights), session)
         scope.install(in: context)
         planner.scope = (schema.revision, schema.migrations, scope)
@@ -62,7 +65,7 @@ extension PostgresSession {
     }
 
     /// The revision of the schema from which `currentScope` was last made.
-    private var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
+    var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
     var scopeMigrations: UInt64 { planner.scope?.migrations ?? 0 }
 
     var mayChangeSchema: Bool { !endpoint.isReadOnly && control.principal.rights?.changesSchema ?? true }
@@ -87,10 +90,29 @@ extension PostgresSession {
             let query = node.kind == "PrepareStmt" ? try node.child("query") : node
             statement.plan = try translate(query, parameterTypes: statement.declaredTypes)
         case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: statement.declaredTypes)
-        case .sqlite(let text): statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision)
+        case .sqlite(let text):
+            do { statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision) } catch {
+                let isRejected =
+                    (error as? StoreError).map { [.syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement].contains($0.code) } ?? true
+                guard isRejected, !text.writes, let query = text.catalogQuery else { throw error }
+                statement.plan = try plan(catalogQuery: query, declaredTypes: statement.declaredTypes)
+            }
         case .empty, .definition: break
         }
+        statement.plan?.source = statement.body
         return statement.plan
+    }
+
+    /// Plans a statement again for the current schema. Its parameters keep the types to which their values were converted.
+    func replan(_ old: StatementPlan) throws -> StatementPlan {
+        guard let new = try plan(for: ClientStatement(old.source, declaredTypes: old.parameterTypes)),
+            new.parameterTypes == old.parameterTypes
+        else { throw StoreError.outdatedPlan }
+        if let error = new.planningError { throw error }
+        guard new.columns?.map(\.type) == old.columns?.map(\.type), new.columns?.map(\.name) === old.columns?.map(\.name) else {
+            throw PostgresError.changedResultType
+        }
+        return new
     }
 
     func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> StatementPlan {
@@ -98,7 +120,11 @@ extension PostgresSession {
         let scope = currentScope()
         let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
-        plan.migrations = scopeMigrations
+        (plan.migrations, plan.source) = (scopeMigrations, .query(node))
+        if translated.constantGrowth > PostgresLimits.cachedTextBytes {
+            plan.constantCharge = SessionCharge(shared.memory)
+            try plan.constantCharge?.set(translated.constantGrowth, for: "the constants of a statement")
+        }
         return plan
     }
 
@@ -114,10 +140,26 @@ extension PostgresSession {
         }
     }
 
+    /// A query of the catalogue that SQLite cannot run. It may read no table, because the dialects would give different answers.
+    private func plan(catalogQuery text: String, declaredTypes: [PostgresType]?) throws -> StatementPlan {
+        let charge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
+        try charge.set(ParseTree.estimatedBytes(of: text), for: "a statement")
+        defer { charge.release() }
+        let plan = try translate(text, parameterTypes: declaredTypes)
+        guard !plan.usesTables else {
+            throw PostgresError.unsupported(
+                "reading a table together with PostgreSQL's catalogue or functions in SQLite's dialect",
+                hint: "Run SET patina.dialect = postgres first.")
+        }
+        return plan
+    }
+
     private func plan(_ statement: SQLiteStatement, declaredTypes: [PostgresType], revision: UInt64) throws -> StatementPlan {
+        if let refusal = statement.refusal { throw refusal }
         let plan = StatementPlan(sql: statement.sql, tag: statement.tag, revision: revision, settingsEpoch: planner.settingsEpoch)
         plan.migrations = scopeMigrations
         plan.writes = statement.writes
+        if !plan.writes { plan.tables = statement.possibleTables }
         plan.parameterTypes = statement.parameterTypes(declared: declaredTypes, schema: schema.declared)
         guard let (query, parameters) = statement.resultQuery else { return plan }
         let described = try describeColumns(of: Statement(query, .positional(Array(repeating: .null, count: parameters))))

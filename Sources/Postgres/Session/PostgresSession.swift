@@ -26,14 +26,16 @@ final class PostgresSession: @unchecked Sendable {
     let context = FunctionContext(clock: wallClockMicroseconds)
     let sequences: SessionSequences
     var planner = SessionPlanner()
+    /// The committed catalogue with the tables that the token may not know.
+    var fullCatalog: (revision: UInt64, catalog: SchemaCatalog)?
     private(set) var variables: SessionVariables
     var transaction = TransactionState()
     var requestEnd = RequestEnd.later
-    var prepared: [String: DescribedQuery] = [:]
-    var portals: [String: Portal] = [:]
+    var prepared: [Bytewise<String>: DescribedQuery] = [:]
+    var portals: [Bytewise<String>: Portal] = [:]
     var portalCount = 0
     /// The channels that the session listens on. The value is set for those that are tables.
-    var channels: [String: TableListener?] = [:]
+    var channels: BytewiseDictionary<TableListener?> = [:]
     /// While a statement runs on the writer, how much longer its functions may wait.
     var writerWait: Duration?
     /// The values that ParameterStatus has last reported.
@@ -44,8 +46,10 @@ final class PostgresSession: @unchecked Sendable {
 
     /// - Throws: if the startup packet has an invalid setting or an unknown database.
     init(_ control: SessionControl, _ endpoint: PostgresEndpoint, _ shared: SharedSessionState) throws {
-        guard endpoint.databases.isEmpty || endpoint.databases.contains(control.request.database) else {
-            throw PostgresError("3D000", "database \"\(control.request.database)\" does not exist")
+        guard endpoint.databases.isEmpty || endpoint.databases.containsBytewise(control.request.database) else {
+            throw PostgresError(
+                "3D000", "database \"\(control.request.database)\" does not exist",
+                hint: "This listener accepts \(endpoint.databases.joined(separator: ", ")) (api.pg.databases).")
         }
         (self.control, self.endpoint, self.shared) = (control, endpoint, shared)
         connection = SessionConnection(control, memory: shared.memory)
@@ -77,6 +81,9 @@ final class PostgresSession: @unchecked Sendable {
         do {
             reportVariables()
             output.backendKey(control.key)
+            if endpoint.databases.isEmpty, let warning = shared.databaseNames.note(control.request.database, logger: shared.logger) {
+                send(notice: warning)
+            }
             try sendReady()
             while try step() {}
         } catch {
@@ -131,7 +138,10 @@ final class PostgresSession: @unchecked Sendable {
     }
 
     func describe(_ error: any Error) -> PostgresError {
-        let described = PostgresError(error, schema: schema.declared)
+        var described = PostgresError(error, schema: schema.declared)
+        if let error = error as? StoreError, error.code == .constraintFailed {
+            described.addDetails(of: error, in: currentScope(), context)
+        }
         guard described.code == "42P01", !shared.node.availability.hasSynced else { return described }
         // A new host does not know yet which tables exist.
         var unknown = PostgresError("55000", "this host has not synced with its cluster yet, and does not know the relation")
@@ -172,7 +182,7 @@ final class PostgresSession: @unchecked Sendable {
     // MARK: Settings
 
     func replaceVariables(with new: SessionVariables) {
-        if new.effective.translationKey != variables.effective.translationKey { planner.settingsChanged() }
+        if new.effective.translationKey !== variables.effective.translationKey { planner.settingsChanged() }
         variables = new
         applyFormats()
         needsReport = true
@@ -196,7 +206,7 @@ final class PostgresSession: @unchecked Sendable {
         needsReport = false
         for variable in SessionVariable.all where variable.isReported {
             let value = variables[variable.name.lowercased()] ?? ""
-            if reported.updateValue(value, forKey: variable.name) != value { output.parameterStatus(variable.name, value) }
+            if reported.updateValue(value, forKey: variable.name) !== value { output.parameterStatus(variable.name, value) }
         }
     }
 }

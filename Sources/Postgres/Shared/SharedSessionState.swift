@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaCore
 import PatinaLogging
 import PatinaPostgresCatalog
 import PatinaStore
@@ -13,11 +14,14 @@ final class SharedSessionState: Sendable {
     }
 
     let node: any SessionSQLProvider & Telemetry
+    /// For the server's own queries, which no token restricts.
+    var unrestricted: any SessionSQLAccess { node.sessionSQL(for: .anonymous) }
     let statistics: PostgresStatistics
     let memory: SessionMemory
     let logger: Logger
     let identities: IdentityAllocator
     let locks = AdvisoryLocks()
+    let databaseNames = DatabaseNames()
     /// In microseconds since 1970.
     let startTime = wallClockMicroseconds()
     /// Statements that sleep or wait for an advisory lock.
@@ -26,7 +30,7 @@ final class SharedSessionState: Sendable {
     let transactionNumber = Atomic(wallClockMicroseconds())
     /// By process ID.
     let sessions = Mutex<[Int32: SessionControl]>([:])
-    private let listeners = Mutex<[String: [SessionControl]]>([:])
+    private let listeners = Mutex<BytewiseDictionary<[SessionControl]>>([:])
     private let catalogs = Mutex<[CachedCatalog]>([])
 
     init(
@@ -42,8 +46,12 @@ final class SharedSessionState: Sendable {
     var allSessions: [SessionControl] { sessions.withLock { Array($0.values) }.sorted { $0.key.process < $1.key.process } }
 
     func catalog(of schema: SessionSchema, for rights: Rights?) -> SchemaCatalog {
-        if let known = catalogs.withLock({ $0.last { $0.revision == schema.revision && $0.rights == rights }?.catalog }) { return known }
-        let catalog = SchemaCatalog(schema.declared)
+        if let known = catalogs.withLock({
+            $0.last { $0.revision == schema.revision && $0.rights == rights && $0.rights?.read.listing === rights?.read.listing }?.catalog
+        }) {
+            return known
+        }
+        let catalog = SchemaCatalog(schema.declared, partOf: rights == nil ? nil : node.sessionSQL(for: .anonymous).schema().declared)
         catalogs.withLock { catalogs in
             // Revisions grow, and a session keeps the catalog that it still uses.
             catalogs.removeAll { $0.revision + 1 < schema.revision }

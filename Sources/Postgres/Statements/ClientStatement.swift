@@ -62,6 +62,12 @@ final class StatementPlan {
     let settingsEpoch: Int
     /// `SessionSchema.migrations` of the schema for which it was made.
     var migrations: UInt64 = 0
+    /// The statement from which it can be planned again.
+    var source = ClientStatement.Body.empty
+    /// The folded names of the tables that it uses. In SQLite's dialect, all of its words that could be such names.
+    var tables: [String] = []
+    /// Running it twice may have other effects than running it once, even if it only reads.
+    var isVolatile = false
     var sql: String
     /// Statements that run first, in the same transaction.
     var preceding: [String] = []
@@ -84,6 +90,8 @@ final class StatementPlan {
     /// The statement calls `nextval` or `setval`.
     var changesSequences = false
     private var functionCount = 0
+    /// For constants that are much larger than their text, because the cache of query texts counts only the text.
+    var constantCharge: SessionCharge?
     /// The tables whose identity columns TRUNCATE restarts.
     var restartedTables: [String] = []
 
@@ -107,6 +115,7 @@ final class StatementPlan {
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
         if translated.restartsIdentity { restartedTables = translated.tables }
+        (tables, isVolatile) = (translated.tables.map(folded), !translated.volatileFunctions.isEmpty)
         if !translated.functions.isEmpty { binding = FunctionBinding(StatementFunctions(translated.functions, context)) }
     }
 

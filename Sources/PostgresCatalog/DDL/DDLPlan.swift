@@ -6,6 +6,8 @@ package enum DDLStep: Hashable, Sendable {
     case sqlite(String)
     /// A statement in PostgreSQL's dialect, to be translated against the schema that the earlier steps leave. Its rows are ignored.
     case postgres(String)
+    /// Restarts the counter of a sequence on this node.
+    case restart(sequence: String, at: Int64)
 }
 
 /// What a DDL statement does. The steps must succeed or fail together.
@@ -27,6 +29,6 @@ package struct DDLPlan: Sendable {
     /// Throws the error, or only reports it if the statement has IF EXISTS or IF NOT EXISTS.
     mutating func fail(_ code: String, _ message: String, unless isTolerated: Bool) throws {
         guard isTolerated else { throw PostgresError(code, message) }
-        notice(message + ", skipping", code: ["42P06", "42P07", "42701"].contains(code) ? code : "00000")
+        notice(message + ", skipping", code: ["42P06", "42P07", "42701", "42710"].contains(code) ? code : "00000")
     }
 }

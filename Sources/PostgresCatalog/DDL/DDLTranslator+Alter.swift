@@ -10,10 +10,10 @@ extension DDLTranslator {
     private static let conversionColumn = "patina_converted"
     /// The most actions in one ALTER TABLE.
     private static let actionLimit = 1_600
-    /// Actions that tune PostgreSQL's storage or planner.
+    /// Actions that tune PostgreSQL's storage or planner, or that concern objects which no table has here.
     private static let ineffectiveActions = [
         "AT_SetStatistics", "AT_SetStorage", "AT_SetCompression", "AT_SetOptions", "AT_ResetOptions", "AT_ClusterOn", "AT_DropCluster",
-        "AT_DropOids", "AT_SetLogged", "AT_ValidateConstraint", "AT_DisableRowSecurity",
+        "AT_DropOids", "AT_SetLogged", "AT_ValidateConstraint", "AT_DisableRowSecurity", "AT_DisableTrigUser", "AT_EnableTrigUser",
     ]
 
     mutating func alterTable(_ node: ParseNode) throws {
@@ -26,12 +26,12 @@ extension DDLTranslator {
         // The client is the owner of every object, so it can only confirm that.
         let changes = actions.filter { action in
             guard let owner = action.node("newowner") else { return true }
-            return owner.string("rolename") ?? scope.session.user != scope.session.user
+            return owner.string("rolename") ?? scope.session.user !== scope.session.user
         }
         guard !changes.isEmpty else { return }
         guard plan.tag == "ALTER TABLE" else { throw refusal(of: node) }
         var draft = try table(name).declared
-        for action in changes { try alter(&draft, action) }
+        for action in try changeTypes(among: changes, in: &draft) { try alter(&draft, action) }
     }
 
     mutating func alter(_ table: DeclaredTable, column: String? = nil, _ actions: [String]) {
@@ -39,8 +39,10 @@ extension DDLTranslator {
         plan.run("ALTER TABLE \(quoted(table.name)) " + actions.map { prefix + $0 }.joined(separator: ", "))
     }
 
-    private mutating func alter(_ draft: inout DeclaredTable, _ action: ParseNode) throws {
-        let (kind, name, table) = (action.string("subtype") ?? "AT_AddColumn", action.string("name") ?? "", CatalogTable(draft: draft))
+    mutating func alter(_ draft: inout DeclaredTable, _ action: ParseNode) throws {
+        let (kind, name, table) = (
+            action.string("subtype") ?? "AT_AddColumn", action.string("name") ?? "", CatalogTable(draft: draft, in: catalog)
+        )
         let cascades = action.string("behavior") == "DROP_CASCADE"
         switch kind {
         case "AT_AddColumn": try addColumn(action, to: &draft)
@@ -51,9 +53,12 @@ extension DDLTranslator {
             }
             let views = views(using: column, of: table)
             try dropDependents(views + dependentViews(of: views), of: "column \(name) of table \(table.name)", cascades: cascades)
+            try bindViews(reading: table)
+            try dropSequences(ownedBy: column, of: table, cascades: cascades)
             alter(draft, ["DROP COLUMN \(quoted(column.name))\(cascades ? " CASCADE" : "")"])
             draft.columns.removeAll { $0.id === column.declared.id }
             draft.constraints.removeAll { $0.columns.containsBytewise(column.declared.id) }
+            draft.indexes.removeAll { $0.columns.containsBytewise(column.declared.id) }
         case "AT_AddConstraint":
             let definition = try definition(of: ConstraintDraft(action.child("def")), in: &draft)
             alter(draft, ["ADD " + definition])
@@ -63,6 +68,7 @@ extension DDLTranslator {
                 return try plan.fail("42704", message, unless: action.flag("missing_ok"))
             }
             if constraint.indexOID != 0 { try dropForeignKeys(using: name, of: table, cascades: cascades) }
+            if constraint.typeCode == "p" { try dropViews(groupingBy: constraint, of: table, cascades: cascades) }
             alter(draft, ["DROP CONSTRAINT " + quoted(name)])
             draft.constraints.removeAll { $0.name === name }
             droppedNames.insert(folded(name))
@@ -78,6 +84,12 @@ extension DDLTranslator {
             "AT_DropIdentity":
             let column = try column(name, of: table)
             draft.columns[column.number - 1] = try alter(column, of: table, action, kind: kind)
+        case "AT_DisableTrigAll", "AT_EnableTrigAll":
+            // A table's only triggers are those of foreign keys. Tools switch them for all tables, most of which need no schema change.
+            let hasTriggers = !catalog.children(of: table).isEmpty || table.constraints.contains { $0.foreignKey != nil }
+            let state = kind == "AT_DisableTrigAll" && hasTriggers ? "disabled" : nil
+            if state != draft.annotations[.triggers] { alter(draft, [AnnotationKey.triggers.action(state)]) }
+            draft.annotations[key: AnnotationKey.triggers.rawValue] = state
         case _ where Self.ineffectiveActions.contains(kind): break
         default: throw action.unsupported("the action \(kind.dropFirst("AT_".count)) of ALTER TABLE")
         }
@@ -86,9 +98,11 @@ extension DDLTranslator {
     private mutating func addColumn(_ action: ParseNode, to draft: inout DeclaredTable) throws {
         let name = try action.child("def").string("colname") ?? ""
         guard draft.column(named: name) == nil else {
+            if CatalogTable(draft: draft, in: catalog).column(named: name) == nil { throw Self.caseRefusal(name) }
             return try plan.fail(
                 "42701", "column \"\(name)\" of relation \"\(draft.name)\" already exists", unless: action.flag("missing_ok"))
         }
+        try bindViews(reading: table(["public", draft.name]))
         let column = try draftColumn(action.child("def"), table: draft.name)
         draft.columns.append(column.declared)
         if column.needsBackfill {
@@ -103,7 +117,7 @@ extension DDLTranslator {
                 let message = quotedText("column \"\(name)\" of relation \"\(draft.name)\" contains null values")
                 plan.steps.append(.postgres("SELECT patina_raise('23502', \(message)) FROM public.\(quoted(draft.name)) LIMIT 1"))
             }
-            alter(draft, ["ADD COLUMN " + (try definition(of: column, in: CatalogTable(draft: draft)))])
+            alter(draft, ["ADD COLUMN " + (try definition(of: column, in: CatalogTable(draft: draft, in: catalog)))])
         }
         for constraint in column.constraints {
             let definition = try definition(of: constraint, in: &draft)
@@ -129,11 +143,14 @@ extension DDLTranslator {
             }
             let draft = try action.node("def").flatMap { try draftDefault($0, column: column.name, type: column.type) }
             if let sequence = column.sequence,
-                draft?.postgres == "nextval(\(quotedText(PostgresIdentifier.quoted(sequence.name)))::regclass)"
+                draft?.postgres == "nextval(\(quotedText("public." + PostgresIdentifier.quoted(sequence.name)))::regclass)"
             {
                 break
             }
-            if column.sequence != nil { dropSequence() }
+            if let sequence = column.sequence {
+                detach(sequence, from: column, of: table)
+                dropSequence()
+            }
             actions += DefaultDraft.actions(draft)
             declared.defaultSQL = draft?.sqlite
             declared.annotations[key: AnnotationKey.defaultValue.rawValue] = draft?.postgres
@@ -158,7 +175,7 @@ extension DDLTranslator {
             // The column may still have the counter of an identity that was dropped.
             if let start = declared.annotations[.start].flatMap({ Int64($0) }), let name = declared.annotations[.sequence] {
                 alter(table.declared, column: column.name, actions)
-                restart(name, at: start)
+                plan.steps.append(.restart(sequence: name, at: start))
                 return declared
             }
         case "AT_SetIdentity", "AT_DropIdentity":
@@ -172,7 +189,7 @@ extension DDLTranslator {
             if let mode = options.first(where: { $0.string("defname") == "generated" }) {
                 annotate(.identity, number(in: mode) == 97 ? "a" : "d")
             }
-            restart(sequence, options)
+            try restart(sequence, options)
         default: return try changeType(of: column, in: table, to: action.child("def"))
         }
         if !actions.isEmpty { alter(table.declared, column: column.name, actions) }
@@ -209,7 +226,7 @@ extension DDLTranslator {
                     "42804", "column \"\(column.name)\" cannot be cast automatically to type \(type)",
                     hint: "You might need to specify \"USING \(PostgresIdentifier.quoted(column.name))::\(type.sqlName)\".")
             }
-            let printer = ExpressionPrinter(library: scope.library, context: context, column: table.column(named:))
+            let printer = printer(of: table)
             let (name, own, other) = (quoted(table.name), quoted(column.name), quoted(Self.conversionColumn))
             alter(table.declared, ["ADD COLUMN " + target.sql()])
             plan.steps.append(.postgres("UPDATE public.\(name) SET \(other) = \(try using.map { try printer.text($0, as: type) } ?? own)"))
@@ -224,7 +241,7 @@ extension DDLTranslator {
     }
 
     /// Whether every stored value of the old type is also the stored form of the same value in the new type.
-    private static func keepsValues(from column: CatalogColumn, to new: PostgresType, declaredAs declaration: String) -> Bool {
+    static func keepsValues(from column: CatalogColumn, to new: PostgresType, declaredAs declaration: String) -> Bool {
         let old = column.type
         guard Affinity(declaredType: column.declared.type, strict: false) == Affinity(declaredType: declaration, strict: false) else {
             return false
@@ -242,13 +259,13 @@ extension DDLTranslator {
         }
     }
 
-    private mutating func restart(_ sequence: CatalogSequence, _ options: [ParseNode]) {
+    private mutating func restart(_ sequence: CatalogSequence, _ options: [ParseNode]) throws {
         guard let option = options.first(where: { $0.string("defname") == "restart" }) else { return }
-        restart(sequence.name, at: number(in: option) ?? sequence.start)
-    }
-
-    private mutating func restart(_ sequence: String, at value: Int64) {
-        plan.steps.append(.postgres("SELECT pg_catalog.setval(\(quotedText("public." + quoted(sequence))), \(value), false)"))
+        guard [sequence.storedTable, sequence.owner?.table].compactMap(\.self).contains(where: scope.session.mayWrite) else {
+            throw PostgresError("42501", "permission denied for sequence \(sequence.name)")
+        }
+        let start = options.first { $0.string("defname") == "start" }.flatMap { number(in: $0) } ?? sequence.start
+        plan.steps.append(.restart(sequence: sequence.name, at: number(in: option) ?? start))
     }
 
     mutating func alterSequence(_ node: ParseNode) throws {
@@ -260,7 +277,7 @@ extension DDLTranslator {
         // The sequence of a column always has the column's type, and always belongs to it.
         let changes = try standaloneOptions(options, width: sequence.width).filter { column == nil || ($0.0 != .type && $0.0 != .owner) }
         if !changes.isEmpty { alter(table, column: column, changes.map { $0.action($1) }) }
-        restart(sequence, options)
+        try restart(sequence, options)
     }
 
     /// The table, and for a serial or an identity the column, that has the annotations of a sequence.

@@ -31,7 +31,7 @@ extension DDLTranslator {
             }
         }
         var draft = try draftTable(name, columns)
-        let table = CatalogTable(draft: draft)
+        let table = CatalogTable(draft: draft, in: catalog)
         var definitions = try columns.map { try definition(of: $0, in: table) }
         // A foreign key may refer to a key of its own table that is written after it.
         func isForeign(_ constraint: ConstraintDraft) -> Bool { constraint.node.string("contype") == "CONSTR_FOREIGN" }
@@ -45,6 +45,7 @@ extension DDLTranslator {
         guard !columns.isEmpty else { throw PostgresError.unsupported("a relation without columns") }
         var seen: BytewiseSet = []
         for column in columns.map(\.declared.name) where !seen.insert(folded(column)).inserted {
+            guard columns.count(where: { $0.declared.name === column }) > 1 else { throw Self.caseRefusal(column) }
             throw PostgresError("42701", "column \"\(column)\" specified more than once")
         }
         return DeclaredTable(id: name, name: name, columns: columns.map(\.declared))
@@ -154,29 +155,9 @@ extension DDLTranslator {
 
     // MARK: Objects that are stored as empty tables
 
-    private mutating func createObject(_ kind: CatalogTable.Kind, _ name: String, columns: [ColumnDraft] = [], annotations: String) {
+    mutating func createObject(_ kind: CatalogTable.Kind, _ name: String, columns: [ColumnDraft] = [], annotations: String) {
         let definitions = columns.isEmpty ? "unused INTEGER" : columns.map { $0.sql() }.joined(separator: ", ")
         plan.run("CREATE TABLE \(quoted(kind.prefix + name)) (\(definitions))" + AnnotationKey.kind.clause(kind.rawValue) + annotations)
-    }
-
-    /// Adds the schema to the names of relations, so that a view does not depend on the search path, and returns those names.
-    private func qualifyingRelations(in query: String) throws -> (text: String, reads: [String]) {
-        var (relations, commonTables): ([ParseNode], Set<String>) = ([], [])
-        _ = try ParseTree(query).statements.first?.node.contains { node in
-            if let name = node.string("ctename") { commonTables.insert(name) }
-            if node.has("relname") { relations.append(node) }
-            return false
-        }
-        var (source, text, copied, reads): ([UInt8], [UInt8], Int, [String]) = (Array(query.utf8), [], 0, [])
-        for relation in relations.sorted(by: { $0.location ?? 0 < $1.location ?? 0 }) {
-            guard case .table(let table)? = try? object(parts(relation)) else { continue }
-            if !reads.containsBytewise(table.name) { reads.append(table.name) }
-            guard let start = relation.location, !relation.has("schemaname"), !commonTables.contains(parts(relation)[0]) else { continue }
-            text += source[copied..<start] + "public.".utf8
-            copied = start
-        }
-        source.replaceSubrange(0..<copied, with: text)
-        return (String(decoding: source, as: UTF8.self), reads)
     }
 
     mutating func createView(_ node: ParseNode) throws {
@@ -188,9 +169,10 @@ extension DDLTranslator {
         }
         plan.tag = "CREATE VIEW"
         let (name, query) = (try newName(node.child("view")), try node.child("query"))
-        let columns = try columns(of: query, named: node.strings("aliases"))
+        var columns = try columns(of: query, named: node.strings("aliases"))
         _ = try draftTable(name, columns)
-        let (text, reads) = try qualifyingRelations(in: queryAfterAs())
+        let definition = try viewBinder.bind(queryAfterAs())
+        let reads = definition.sources.map(\.name)
         var comment: String?
         if node.flag("replace"), let old = catalog.table(named: name) {
             guard old.kind == .view else { throw wrongKind([name], "a view") }
@@ -203,10 +185,12 @@ extension DDLTranslator {
             }
             plan.run("DROP TABLE \(quoted(old.declared.name))")
             comment = old.comment
+            for column in old.columns { columns[column.number - 1].annotate(.comment, column.declared.annotations[.comment]) }
+            if columns.count > kept.count { try bindViews(reading: old) }
         } else {
             _ = try reserve(name)
         }
-        let annotations = AnnotationKey.query.clause(text) + AnnotationKey.list.clause(AnnotationKey.encode(reads))
+        let annotations = definition.annotations.clauses
         createObject(.view, name, columns: columns, annotations: annotations + AnnotationKey.comment.clause(comment))
     }
 
@@ -214,7 +198,7 @@ extension DDLTranslator {
     func standaloneOptions(_ options: [ParseNode], width: IdentityWidth) throws -> [(AnnotationKey, String)] {
         var (width, annotations): (IdentityWidth, [(AnnotationKey, String)]) = (width, [])
         for option in options where option.string("defname") == "as" {
-            guard let chosen = IdentityWidth(try PostgresType(typeName: option.child("arg"))) else {
+            guard let chosen = IdentityWidth(try PostgresType(typeName: option.child("arg"), context)) else {
                 throw PostgresError("22023", "sequence type must be smallint, integer, or bigint")
             }
             (width, annotations) = (chosen, [(.type, chosen.type.sqlName)])
@@ -232,15 +216,23 @@ extension DDLTranslator {
         let name = try newName(node.child("sequence"))
         guard try reserve(name, ifNotExists: node.flag("if_not_exists")) else { return }
         createObject(.sequence, name, annotations: try standaloneOptions(node.nodes("options"), width: .big).map { $0.clause($1) }.joined())
+        // Otherwise a sequence with an owner would continue after the column's highest value.
+        if let start = node.nodes("options").first(where: { $0.string("defname") == "start" }).flatMap({ number(in: $0) }),
+            scope.session.mayWrite(CatalogTable.Kind.sequence.prefix + name)
+        {
+            plan.steps.append(.restart(sequence: name, at: start))
+        }
     }
 
     mutating func createType(_ node: ParseNode) throws {
         plan.tag = "CREATE TYPE"
         let name = try node.node("typevar").map(newName) ?? newName(node.strings("typeName"))
         guard catalog.type(named: name) == nil else { throw PostgresError("42710", "type \"\(name)\" already exists") }
+        if catalog.tables.contains(where: { $0.kind == .enumeration && folded($0.name) === folded(name) }) { throw Self.caseRefusal(name) }
         if node.kind == "CreateEnumStmt" {
             let labels = node.strings("vals")
-            guard Set(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
+            try labels.forEach(Self.check(label:))
+            guard BytewiseSet(labels).count == labels.count else { throw PostgresError("42710", "an enum label is used more than once") }
             return createObject(.enumeration, name, annotations: AnnotationKey.list.clause(AnnotationKey.encode(labels)))
         }
         _ = try reserve(name)

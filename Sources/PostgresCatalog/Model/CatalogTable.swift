@@ -9,11 +9,17 @@ struct CatalogExpression: Sendable {
     var text: String
     /// The ids of the columns by the names that `text` uses, if those may have been renamed.
     var columnIDs: BytewiseDictionary<String> = [:]
+    /// Set if the expression was declared in SQLite's dialect.
+    var sqlite: DeclaredExpression?
+    var isCheck = false
 
     /// Prefers the annotation to the SQLite text. `columns` are the ids of all columns that the object uses, in the order of its text.
     init(_ annotated: String?, or expression: DeclaredExpression, of table: DeclaredTable, _ annotations: [Annotation], columns: [String]) {
         text = annotated ?? table.sql(of: expression)
-        guard annotated != nil else { return }
+        guard annotated != nil else {
+            sqlite = expression
+            return
+        }
         var seen: BytewiseSet = []
         for (name, id) in zip(annotations.names(.columns), columns.filter { seen.insert($0).inserted }) { columnIDs[name] = id }
     }
@@ -43,9 +49,9 @@ struct CatalogColumn: Sendable {
         CatalogOID.collations.first { $0.name === declared.annotations[.collation] }?.oid ?? type.facts?.collationOID ?? 0
     }
 
-    init(_ declared: DeclaredColumn, number: Int, isKey: Bool) {
+    init(_ declared: DeclaredColumn, number: Int, isKey: Bool, enumerations: BytewiseDictionary<PostgresType>) {
         // The annotation is obsolete if the type has since been changed in SQLite's dialect.
-        let annotated = declared.annotations[.type].flatMap { PostgresType(sqlName: $0) }.flatMap { type in
+        let annotated = declared.annotations[.type].flatMap { enumerations[$0] ?? PostgresType(sqlName: $0) }.flatMap { type in
             (try? StoredType.declaration(of: type)).map(Self.normalized) == Self.normalized(declared.type) ? type : nil
         }
         (self.declared, self.number, isNotNull) = (declared, number, declared.isNotNull || isKey)
@@ -136,15 +142,23 @@ final class CatalogTable: Sendable {
         columns.first { $0.name === name } ?? columns.first { $0.declared.annotations[.type] == nil && folded($0.name) === folded(name) }
     }
 
+    func generation(of column: CatalogColumn) -> CatalogExpression? {
+        let annotations = column.declared.annotations
+        return column.declared.generated.map {
+            CatalogExpression(annotations[.expression], or: $0.expression, of: declared, annotations, columns: $0.expression.columns)
+        }
+    }
+
     func column(id: String) -> CatalogColumn? { columns.first { $0.declared.id === id } }
     func column(number: Int) -> CatalogColumn? { number >= 1 && number <= columns.count ? columns[number - 1] : nil }
     func names(of numbers: [Int]) -> [String] { numbers.compactMap { column(number: $0)?.name } }
 
-    init(_ table: DeclaredTable, oids: inout CatalogOID) {
+    /// - Parameter enumerations: by the names that columns record.
+    init(_ table: DeclaredTable, enumerations: BytewiseDictionary<PostgresType>, oids: inout CatalogOID) {
         let kind = table.annotations[.kind].flatMap(Kind.init).flatMap { table.name.utf8.starts(with: $0.prefix.utf8) ? $0 : nil } ?? .table
         (declared, self.kind, name) = (table, kind, String(decoding: table.name.utf8.dropFirst(kind.prefix.utf8.count), as: UTF8.self))
         (oid, typeOID, arrayTypeOID) = (oids.make(table.id), oids.make(table.id, "type"), oids.make(table.id, "array"))
-        columns = kind == .sequence || kind == .enumeration ? [] : Self.columns(of: table, oid: oid, &oids)
+        columns = kind == .sequence || kind == .enumeration ? [] : Self.columns(of: table, oid: oid, enumerations, &oids)
         (indexes, constraints) = Self.indexesAndConstraints(of: table, &oids)
     }
 
@@ -160,11 +174,14 @@ final class CatalogTable: Sendable {
             increment: number(.increment, limit: width.rangeSize), storedTable: table)
     }
 
-    private static func columns(of table: DeclaredTable, oid: UInt32, _ oids: inout CatalogOID) -> [CatalogColumn] {
+    private static func columns(
+        of table: DeclaredTable, oid: UInt32, _ enumerations: BytewiseDictionary<PostgresType>, _ oids: inout CatalogOID
+    ) -> [CatalogColumn] {
         var keys = table.primaryKey
         for constraint in table.constraints { if case .primaryKey(let columns) = constraint.kind { keys += columns } }
         return table.columns.enumerated().map { position, declared in
-            var column = CatalogColumn(declared, number: position + 1, isKey: keys.containsBytewise(declared.id))
+            var column = CatalogColumn(
+                declared, number: position + 1, isKey: keys.containsBytewise(declared.id), enumerations: enumerations)
             if let identity = declared.annotations[.identity], let width = IdentityWidth(column.type) {
                 let name = declared.annotations[.sequence] ?? "\(table.name)_\(declared.name)_seq"
                 column.sequence = sequence(
@@ -209,7 +226,9 @@ final class CatalogTable: Sendable {
             case .unique: kind = .unique
             case .foreignKey(let key): kind = .foreignKey(key)
             case .check(let check):
-                kind = .check(CatalogExpression(annotations[.expression], or: check, of: table, annotations, columns: check.columns))
+                var expression = CatalogExpression(annotations[.expression], or: check, of: table, annotations, columns: check.columns)
+                expression.isCheck = true
+                kind = .check(expression)
                 var seen: Set<Int> = []
                 columns = columns.filter { seen.insert($0).inserted }
             }

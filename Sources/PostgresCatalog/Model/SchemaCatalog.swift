@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaHost
+import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
 import PatinaSchema
@@ -21,6 +22,9 @@ package final class SchemaCatalog: Sendable {
     let tables: [CatalogTable]
     let sequences: [CatalogSequence]
     let objects: [UInt32: Object]
+    /// The enumerations and their array types, by the names that columns record: `public.mood` and `public.mood[]`.
+    let enumerations: BytewiseDictionary<PostgresType>
+    let extensions: [CatalogExtension]
     /// The OIDs of the rows of `pg_class`, by folded name.
     private let relations: BytewiseDictionary<[(name: String, oid: UInt32)]>
     private let tablesByID: BytewiseDictionary<CatalogTable>
@@ -28,12 +32,20 @@ package final class SchemaCatalog: Sendable {
     /// The allocator's generation at which no sequence needed a probe.
     private let probedGeneration = Atomic(-1)
 
-    package init(_ schema: DeclaredSchema) {
+    /// - Parameter whole: the schema with the tables that the client may not see. It may use the enumerations of its columns regardless.
+    package init(_ schema: DeclaredSchema, partOf whole: DeclaredSchema? = nil) {
+        let declared =
+            schema.visibleTables.filter { !CatalogExtension.isStored(as: $0) }
+            + (whole.map { Self.enumerations(of: $0, missingFrom: schema) } ?? [])
         var oids = CatalogOID()
         // OIDs are assigned in the order of the ids, so that every node resolves a collision in the same way.
-        let ordered = schema.visibleTables.sorted { Bytewise($0.id) < Bytewise($1.id) }.map { CatalogTable($0, oids: &oids) }
+        let sorted = declared.sorted { Bytewise($0.id) < Bytewise($1.id) }
+        var ordered = sorted.filter(Self.isEnumeration).map { CatalogTable($0, enumerations: [:], oids: &oids) }
+        let enumerations = BytewiseDictionary(ordered.flatMap(Self.types).map { ("public." + $0.sqlName, $0) })
+        ordered += sorted.filter { !Self.isEnumeration($0) }.map { CatalogTable($0, enumerations: enumerations, oids: &oids) }
+        (self.enumerations, extensions) = (enumerations, CatalogExtension.installed(in: schema, &oids))
         let tablesByID = BytewiseDictionary(ordered.map { ($0.declared.id, $0) })
-        let tables = schema.visibleTables.compactMap { tablesByID[$0.id] }
+        let tables = declared.compactMap { tablesByID[$0.id] }
         var sequences: [CatalogSequence] = []
         var objects: [UInt32: Object] = [:]
         var relations: BytewiseDictionary<[(name: String, oid: UInt32)]> = [:]
@@ -66,6 +78,23 @@ package final class SchemaCatalog: Sendable {
         (self.tablesByID, self.children) = (tablesByID, children)
     }
 
+    private static func isEnumeration(_ table: DeclaredTable) -> Bool { table.annotations[.kind] == CatalogTable.Kind.enumeration.rawValue }
+
+    private static func types(of table: CatalogTable) -> [PostgresType] {
+        let labels = table.declared.annotations.names(.list).map { Array($0.utf8) }
+        let type = PostgresEnumeration(name: table.name, oid: table.typeOID, arrayOID: table.arrayTypeOID, labels: labels).type
+        return [type, type.array].compactMap { $0 }
+    }
+
+    private static func enumerations(of whole: DeclaredSchema, missingFrom schema: DeclaredSchema) -> [DeclaredTable] {
+        let recorded = schema.visibleTables.flatMap(\.columns).compactMap { $0.annotations[.type] }.filter { $0.hasPrefix("public.") }
+        let names = BytewiseSet(
+            recorded.map { CatalogTable.Kind.enumeration.prefix + (SQLToken.all(in: $0).compactMap(\.name).last ?? "") })
+        return whole.visibleTables.filter { isEnumeration($0) && names.contains($0.name) && schema.table(named: $0.name) == nil }
+    }
+
+    func enumeration(named name: String) -> PostgresType? { enumerations["public." + PostgresIdentifier.quoted(name)] }
+
     private static func sequence(storedAs table: CatalogTable, _ tables: BytewiseDictionary<CatalogTable>) -> CatalogSequence {
         let annotations = table.declared.annotations
         let width = annotations[.type].flatMap { PostgresType(sqlName: $0) }.flatMap { IdentityWidth($0) } ?? .big
@@ -74,6 +103,9 @@ package final class SchemaCatalog: Sendable {
         let ids = annotations.names(.owner)
         if ids.count == 2, let owner = tables[ids[0]], let column = owner.column(id: ids[1]) {
             sequence.owner = .init(tableOID: owner.oid, table: owner.name, column: column.name, columnNumber: column.number)
+        }
+        if let key = annotations[.inheritedCounter], key.utf8.count == sequence.key.utf8.count, key.allSatisfy(\.isHexDigit) {
+            sequence.key = key
         }
         sequence.comment = table.comment
         return sequence
@@ -102,6 +134,15 @@ package final class SchemaCatalog: Sendable {
         tables.filter { $0.kind == .view && $0.declared.annotations.names(.list).containsBytewise(name) }
     }
 
+    /// The OIDs of the relations that a column's default names in `regclass` constants.
+    func relations(inDefaultOf column: CatalogColumn) -> [UInt32] {
+        guard let text = column.recordedDefault, text.containsBytes(of: "::regclass") else { return [] }
+        return ((try? ParseTree.expression(text))?.subtree ?? []).compactMap { node in
+            guard node.node("typeName")?.strings("names").last == "regclass", let name = node.node("arg")?.stringValue else { return nil }
+            return (try? PostgresName.parts(of: name))?.last.flatMap(relationOID(named:))
+        }
+    }
+
     /// The table and the key that a foreign key refers to, or nil if the client may not see that table.
     func parent(of key: DeclaredForeignKey) -> (table: CatalogTable, columns: [Int], index: CatalogIndex?)? {
         guard let table = tablesByID[key.parentTable] else { return nil }
@@ -117,7 +158,7 @@ package final class SchemaCatalog: Sendable {
         table.constraints.filter { $0.foreignKey.map { tablesByID[$0.parentTable] != nil } ?? true }
     }
 
-    fileprivate func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
+    func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
         guard !sequences.isEmpty else { return [] }
         let generation = allocator.generation
         guard probedGeneration.load(ordering: .relaxed) != generation else { return [] }
@@ -128,14 +169,6 @@ package final class SchemaCatalog: Sendable {
 }
 
 extension IdentityAllocator {
-    /// The queries to run, and to pass to `seed`, before a statement that may call `nextval`. Usually there are none.
-    package func probes(for catalog: SchemaCatalog) -> [IdentityProbe] { catalog.probes(from: self) }
-
     /// Whether a statement that may call `nextval` must wait.
     package func delays(statementsOf catalog: SchemaCatalog) -> Bool { !isUsable.load(ordering: .acquiring) && !catalog.sequences.isEmpty }
-
-    /// Carries out the RESTART IDENTITY of a TRUNCATE on this node.
-    package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) {
-        for sequence in catalog.sequences where sequence.owner.map({ tables.containsBytewise($0.table) }) ?? false { restart(sequence) }
-    }
 }

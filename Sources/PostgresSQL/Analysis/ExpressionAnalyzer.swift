@@ -41,6 +41,7 @@ struct ExpressionAnalyzer {
         case "ParamRef": try parameter(node)
         case "ColumnRef": try column(node).term
         case "TypeCast": try cast(node)
+        case "A_Expr" where isFilter: usingExpressionIndex(try operation(node, isFilter: true))
         case "A_Expr": try operation(node, isFilter: isFilter)
         case "BoolExpr": try connective(node, isFilter: isFilter)
         case "NullTest": try nullTest(node)
@@ -103,6 +104,7 @@ struct ExpressionAnalyzer {
             if ["ctid", "xmin", "xmax", "cmin", "cmax", "tableoid"].contains(name) { throw node.unsupported("the system column \(name)") }
             throw failure("42703", "column \(label) does not exist", at: node.position)
         }
+        translation.bind(node, to: found, in: level)
         return SelectPlan.Output(name: name, term: level.use(found.term, at: node.position), origin: found.origin)
     }
 
@@ -133,6 +135,7 @@ struct ExpressionAnalyzer {
             throw failure("42601", "SELECT * with no tables specified is not valid", at: node.position)
         }
         let entries = names.isEmpty ? level.entries.filter { !$0.needsQualifier } : [try level.entry(qualifiedBy: names, at: node.position)]
+        translation.bind(star: node, to: entries, in: level)
         return entries.flatMap(\.visibleColumns).map {
             SelectPlan.Output(name: $0.name, term: level.use($0.term, at: node.position), origin: $0.origin)
         }
@@ -156,8 +159,9 @@ struct ExpressionAnalyzer {
     private func cast(_ node: ParseNode) throws -> Term {
         let (operand, typeName) = (try node.child("arg"), try node.child("typeName"))
         if let interval = try intervalWithUnit(operand, typeName) { return interval }
-        let target = try PostgresType(typeName: typeName)
+        let target = try PostgresType(typeName: typeName, translation.context)
         let source = operand.kind == "A_ArrayExpr" && target.isArray ? try array(operand, as: target.base) : try term(operand)
+        if operand.kind == "A_ArrayExpr", let vector = FunctionLibrary.vectorConstructor(target) { return Term(calling: vector, [source]) }
         return try explicitCast(source, to: target, at: node.position ?? typeName.position)
     }
 

@@ -3,10 +3,13 @@ import PatinaPostgresTypes
 
 /// Translates ON CONFLICT. The store applies the clause to the keys that each node enforces locally, as SQLite does to its own.
 struct ConflictAnalyzer {
+    private static let noMatchingKey = failure("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+
     private let target: WriteTarget
     private let node: ParseNode
-    /// The columns of the key, unless the clause names none or names a partial or an expression index.
+    /// The columns that the key or the index uses, if the clause selects one.
     private var keyColumns: [String] = []
+    private var index: Relation.InferredIndex?
     /// The conflict target in SQLite's dialect.
     private var conflictTarget = ""
 
@@ -25,15 +28,25 @@ struct ConflictAnalyzer {
         if let key = try key(inference) {
             keyColumns = key.columns
             conflictTarget = "(\(key.columns.map { quoted($0) }.joined(separator: ", "))) "
-        } else if target.relation.hasOtherUniqueIndexes {
-            if isUpdate { throw inference.unsupported("ON CONFLICT DO UPDATE on a partial or an expression index") }
+        } else if let indexes = try target.relation.inferIndexes?(inference, target.translation.context) {
+            if let found = indexes.first, indexes.count == 1 {
+                (index, keyColumns) = (found, found.columns)
+                conflictTarget = "(\(found.terms.joined(separator: ", "))) \(found.predicate.map { "WHERE \($0) " } ?? "")"
+                return
+            }
+            guard !isUpdate else {
+                if indexes.isEmpty, !inference.has("whereClause") { throw Self.noMatchingKey }
+                throw PostgresError.unsupported(
+                    "ON CONFLICT DO UPDATE that does not repeat the terms and the condition of exactly one unique index",
+                    position: inference.position)
+            }
             let terms = try inference.nodes("indexElems").map { element in
                 try element.string("name").map { quoted($0) } ?? indexExpression(element.child("expr"))
             }
             let predicate = try inference.node("whereClause").map { "WHERE \(try indexExpression($0)) " }
             conflictTarget = "(\(terms.joined(separator: ", "))) \(predicate ?? "")"
         } else {
-            throw failure("42P10", "there is no unique or exclusion constraint matching the ON CONFLICT specification")
+            throw Self.noMatchingKey
         }
     }
 
@@ -81,25 +94,47 @@ struct ConflictAnalyzer {
         let mentions = target.mentions
         target.level.entries = [target.entry, excluded]
         var assignments = try target.assignments(node.nodes("targetList"))
+        let keyCheck = rows.hasAtMostOneRow ? nil : checkMovedKeys(in: &assignments, excluded: excluded)
         if target.marksUpserts { assignments[0].value = UpsertMarker.marking(assigned: assignments[0].value) }
         let set = target.setClause(assignments)
-        let filter = try target.whereClause(node)
+        let filter = try keyCheck.map(whereClause(after:)) ?? target.whereClause(node)
         guard target.mentions == mentions else { throw node.unsupported("a subquery in ON CONFLICT that reads the changed table") }
         return " ON CONFLICT \(conflictTarget)DO UPDATE \(set)\(filter)"
     }
 
+    /// Returns the condition of `MovedKeyCheck` if an assignment can change the key.
+    private func checkMovedKeys(in assignments: inout [(column: String, value: Term)], excluded: RangeEntry) -> Term? {
+        var movesKey = false
+        for (index, (column, value)) in assignments.enumerated() {
+            guard let place = keyColumns.bytewiseIndex(of: column),
+                !excluded.columns.contains(where: { $0.name === column && $0.term.matches(value) })
+            else { continue }
+            (assignments[index].value, movesKey) = (MovedKeyCheck.recording(value, at: place), true)
+        }
+        guard movesKey else { return nil }
+        target.translation.keepsState = true
+        return MovedKeyCheck.condition(
+            key: keyColumns.map { Term(sql: "\(target.name).\(quoted($0))", .text) }, table: target.relation.name)
+    }
+
+    private func whereClause(after check: Term) throws -> String {
+        let condition = try node.node("whereClause").map { try target.expressions("WHERE").condition($0) }
+        return " WHERE " + emitter.sql(condition.map { Term(sql: "CASE WHEN \(check) THEN \($0) END") } ?? check)
+    }
+
     /// SQLite would update a row once for each proposed row with its key.
     private func rejectRepeatedKeys(in rows: inout ProposedRows, commonTables: inout [String]) throws {
-        let key = keyColumns.compactMap(rows.columns.firstIndex).map { "c\($0)" }
+        let key = keyColumns.compactMap(rows.columns.bytewiseIndex).map { "c\($0)" }
         guard key.count == keyColumns.count else { throw node.unsupported("ON CONFLICT DO UPDATE of several rows on a generated column") }
         let source = target.translation.plans.newAlias()
         commonTables.append("\(source)(\(rows.columns.indices.map { "c\($0)" }.joined(separator: ", "))) AS MATERIALIZED (\(rows.sql))")
+        let named = (["0"] + zip(key, keyColumns).map { "\($0) AS \(quoted($1))" }).joined(separator: ", ")
+        let terms = index?.terms ?? keyColumns.map { quoted($0) }
+        let conditions = terms.map { "(\($0)) IS NOT NULL" } + ["(\(index?.predicate ?? "1"))"]
         let repeated =
-            "SELECT 1 FROM \(source) WHERE \(key.map { $0 + " IS NOT NULL" }.joined(separator: " AND ")) "
-            + "GROUP BY \(key.joined(separator: ", ")) HAVING count(*) > 1"
-        let error = failure(
-            "21000", "ON CONFLICT DO UPDATE command cannot affect row a second time",
-            hint: "Ensure that no rows proposed for insertion within the same command have duplicate constrained values.")
+            "SELECT 1 FROM (SELECT \(named) FROM \(source)) WHERE \(conditions.joined(separator: " AND ")) "
+            + "GROUP BY \(terms.joined(separator: ", ")) HAVING count(*) > 1"
+        let error = MovedKeyCheck.affectedTwice
         rows.sql = "SELECT * FROM \(source) WHERE CASE WHEN EXISTS (\(repeated)) THEN \(emitter.raising(error)) ELSE 1 END"
         rows.isValues = false
     }

@@ -5,6 +5,12 @@ package protocol ObjectNames: AnyObject {
     /// Returns nil for an unknown oid, which is then printed as a number.
     func name(of oid: UInt32, as type: PostgresType) -> String?
     func oid(named name: String, as type: PostgresType) throws -> UInt32
+    /// A type of the schema `public`. Throws 0A000 for one whose values are not supported.
+    func userType(named name: String) throws -> PostgresType?
+    /// An enumeration or its array type, with the labels that it has now.
+    func userType(oid: UInt32) -> PostgresType?
+    /// The name of an object of the schema `public` as SQL text, with the schema if the search path would not find it.
+    func publicName(_ name: String) -> String
 }
 
 /// What codecs and functions know about the session and the statement. One thread uses it at a time.
@@ -18,18 +24,14 @@ package final class FunctionContext: @unchecked Sendable {
     package var clock: () -> Int64
     /// Returns 64 unpredictable bits.
     package var random: () -> UInt64 = { UInt64.random(in: .min ... .max) }
-    /// Throws if the statement was cancelled or timed out. Functions that can run for long call it.
+    /// Throws if the statement was cancelled or timed out. `FunctionMeter` calls it, and so do functions that wait.
     package var checkInterrupt: () throws -> Void = {}
     package var objectNames: (any ObjectNames)?
     /// The state behind the functions that the catalogue adds to the library.
     package var catalog: AnyObject?
     /// The state behind the functions that the session adds to the library.
     package var session: AnyObject?
-    /// The rows that each write in the statement's WITH clause has returned, and their size.
-    package var returnedRows: [Int: [[Value]]] = [:]
-    package var returnedBytes = 0
-    /// Whether ON CONFLICT DO UPDATE is changing the current row, and whether it changed the row that RETURNING is computing.
-    package var upsert = (isUpdating: false, wasUpdate: false)
+    package var write = WriteState()
     /// The regular expression that was compiled last, because most statements use one pattern for every row.
     var lastPattern: Any?
 

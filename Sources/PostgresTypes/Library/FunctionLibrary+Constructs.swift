@@ -42,6 +42,18 @@ extension FunctionLibrary {
         }
     }
 
+    /// Turns the result of `ARRAY[...]` into an int2vector or an oidvector. Nil for any other type.
+    package static func vectorConstructor(_ type: PostgresType) -> BoundFunction? {
+        guard type.isVector else { return nil }
+        return BoundFunction("vector", [.anyarray], type) { call in
+            let array = try call.array(0)
+            guard array.dimensions.count <= 1, !array.elements.contains(.null) else {
+                throw PostgresError("42804", "array is not a valid \(type)")
+            }
+            return PostgresArray(array.elements, lowerBound: 0).value
+        }
+    }
+
     /// `a[i][j]`, whose arguments are the array and int4 subscripts. A slice has two arguments for each dimension; pass
     /// -2147483648 and 2147483647 for omitted bounds.
     package static func arraySubscript(of array: PostgresType, isSlice: Bool) -> BoundFunction {
@@ -80,8 +92,7 @@ extension FunctionLibrary {
         return BoundFunction(isAll ? "all" : "any", types, .bool, isStrict: false) { call in
             if call[1].isSQLNull { return .null }
             var result = Value.boolean(isAll)
-            for (index, element) in try call.array(1).elements.enumerated() {
-                if index & 255 == 255 { try call.context.checkInterrupt() }
+            for element in try call.array(1).elements {
                 let answer = try comparison.call([call[0], element], call.context)
                 if answer == .boolean(!isAll) { return answer }
                 if answer.isSQLNull { result = .null }
@@ -120,14 +131,17 @@ private struct SortingAccumulator: PostgresAccumulator {
             key += identity
         }
         size += values.reduce(key.count + 16) { $0 + $1.packedSize }
-        try PostgresValueLimits.check(bytes: size)
+        try PostgresValueLimits.check(stateBytes: size)
+        try FunctionMeter.keep(values.heldBytes + key.heldBytes * (isDistinct ? 2 : 1))
         rows.append((key, values))
     }
 
     func result(_ call: FunctionArguments) throws -> Value {
         var accumulator = make()
+        let state = HeldMemory.make(for: call.context)
+        defer { withExtendedLifetime(state) {} }
         for row in rows.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
-            try accumulator.add(aggregate.arguments(row.values, call.context))
+            try FunctionMeter.scope(state: state) { try accumulator.add(aggregate.metered(row.values, call.context)) }
         }
         return try accumulator.result(aggregate.arguments([], call.context))
     }

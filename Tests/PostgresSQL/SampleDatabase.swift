@@ -32,7 +32,7 @@ final class SampleDatabase: RelationScope {
         var relation = Relation(oid: 20_000 + UInt32(relations.count), schema: "public", name: name, source: .table, columns: [])
         var definitions: [String] = []
         for element in node.nodes("tableElts") {
-            let type = try PostgresType(typeName: element.child("typeName"))
+            let type = try PostgresType(typeName: element.child("typeName"), FunctionContext())
             let declared = try StoredType.declaration(of: type)
             var column = RelationColumn(
                 name: element.string("colname") ?? "", number: relation.columns.count + 1,

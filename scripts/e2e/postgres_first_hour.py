@@ -38,6 +38,8 @@ REFUSED = """
     ALTER TABLE users ADD CHECK (n < 0) NOT VALID; ALTER TABLE users ADD FOREIGN KEY (n) REFERENCES parents NOT VALID
     ALTER TYPE mood RENAME VALUE 'ok' TO 'good'; DROP TYPE mood CASCADE; ALTER TABLE users ADD CHECK (m > 'sad')
     INSERT INTO users (email) VALUES ('a') ON CONFLICT (email) WHERE m = 'sad' DO UPDATE SET n = 1; DELETE FROM __patina_members
+    SET enable_memoize = off; SET IntervalStyle = sql_standard; SELECT date 'J2451187'; SELECT timestamp 'today 10:30'
+    SELECT row_to_json(users, true) FROM users; CREATE TABLE other (a numeric PRIMARY KEY, b int REFERENCES other)
 """
 
 

@@ -46,6 +46,9 @@ struct SessionVariable: Sendable {
             case .choice(let choices): choices.first { $0 == lowered }
             }
         guard let value else {
+            if name == "IntervalStyle", ["sql_standard", "postgres_verbose"].contains(lowered) {
+                throw PostgresError.unsupported("\(name) = \(lowered)")
+            }
             var error = invalid(text)
             if case .choice(let choices) = kind { error.hint = "Available values: \(choices.joined(separator: ", "))." }
             throw error

@@ -45,7 +45,10 @@ struct SessionVariables {
 
     var hasLocalValues: Bool { !local.isEmpty }
 
-    static func unknown(_ name: String) -> PostgresError { PostgresError("42704", "unrecognized configuration parameter \"\(name)\"") }
+    static func unknown(_ name: String) -> PostgresError {
+        if SessionVariable.absent.contains(name.lowercased()[...]) { return .unsupported("the setting \(name)") }
+        return PostgresError("42704", "unrecognized configuration parameter \"\(name)\"")
+    }
 
     /// - Parameter value: nil for the value that the session started with.
     mutating func set(_ name: String, to value: String?, isLocal: Bool) throws {

@@ -213,6 +213,9 @@ extension DDLTranslator {
         }
         for (own, other) in zip(columns, referenced)
         where own.type.kind != other.type.kind || own.type.enumeration !== other.type.enumeration {
+            if FunctionLibrary.cast(from: own.type, to: other.type, .implicit) != nil {
+                throw node.unsupported("a foreign key from \(own.type) to \(other.type)")
+            }
             throw PostgresError(
                 "42804", "foreign key constraint cannot be implemented",
                 detail: "Key columns \"\(own.name)\" and \"\(other.name)\" are of incompatible types: \(own.type) and \(other.type).")

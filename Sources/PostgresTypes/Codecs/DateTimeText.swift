@@ -11,7 +11,15 @@ struct DateTimeText {
     private var isBeforeChrist = false
     private let type: PostgresType
     private var invalid: PostgresError {
-        .invalidText(type == .timestamp ? "timestamp" : type == .time ? "time" : "\(type)", cursor.bytes, code: "22007")
+        if hasUnsupportedForm { return .unsupported("the format of \"\(PostgresError.excerpt(cursor.bytes))\"", hint: "Use ISO 8601.") }
+        return .invalidText(type == .timestamp ? "timestamp" : type == .time ? "time" : "\(type)", cursor.bytes, code: "22007")
+    }
+
+    /// Whether the text has a Julian day, labelled fields, a day of the year, or a relative day with a time, which PostgreSQL reads.
+    private var hasUnsupportedForm: Bool {
+        let shape = cursor.bytes.prefix(128).map { $0.isDigit ? 48 : $0 }.string.lowercased()
+        return ["j0", "y0000m", "t000000", "0000.000"].contains(where: shape.hasPrefix)
+            || shape.contains(" ") && shape.split(separator: " ").contains { ["today", "tomorrow", "yesterday"].contains($0) }
     }
     private var outOfRange: PostgresError {
         PostgresError("22008", "date/time field value out of range: \"\(PostgresError.excerpt(cursor.bytes))\"")

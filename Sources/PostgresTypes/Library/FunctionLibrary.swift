@@ -88,7 +88,7 @@ package struct FunctionLibrary: Sendable {
         normalize is_normalized phraseto_tsquery plainto_tsquery to_tsquery to_tsvector websearch_to_tsquery setweight setseed sha224 \
         sha256 sha384 sha512 timeofday to_ascii to_number unistr width_bucket convert get_bit set_bit set_byte bit_count factorial sind \
         cosd tand cotd asind acosd atand atan2d point box circle polygon xmlagg xpath range_agg timezone to_char extract \
-        overlaps gcd lcm btrim regexp_replace row_security_active
+        overlaps gcd lcm btrim regexp_replace row_security_active array_to_json row_to_json
         """.split(separator: " "))
 
     /// Other functions of PostgreSQL and pgcrypto. Unlike for those in `missing`, a library that adds one is taken

@@ -5,7 +5,7 @@ extension FunctionLibrary {
         NumberFunctions.add(to: &library)
         GeneralFunctions.add(to: &library)
         StringFunctions.add(to: &library)
-        TextHash.add(to: &library)
+        JenkinsHash.add(to: &library)
         PatternFunctions.add(to: &library)
         DateTimeFunctions.add(to: &library)
         DateTemplate.add(to: &library)

@@ -1,12 +1,12 @@
 import PatinaCore
 
 /// `hashtext`, from which applications derive the keys of advisory locks. It is PostgreSQL's little-endian variant of Jenkins' lookup3.
-struct TextHash {
+struct JenkinsHash {
     private var state: [UInt32]
 
     static func add(to library: inout FunctionLibrary) {
-        library.add("hashtext(text) int4") { .integer(Int64(Int32(truncatingIfNeeded: try TextHash($0.bytes(0), seed: 0).value))) }
-        library.add("hashtextextended(text, int8) int8") { .integer(try TextHash($0.bytes(0), seed: $0.integer(1)).value) }
+        library.add("hashtext(text) int4") { .integer(Int64(Int32(truncatingIfNeeded: try JenkinsHash($0.bytes(0), seed: 0).value))) }
+        library.add("hashtextextended(text, int8) int8") { .integer(try JenkinsHash($0.bytes(0), seed: $0.integer(1)).value) }
     }
 
     private init(_ bytes: [UInt8], seed: Int64) {

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import PatinaPostgresTypes
 import PatinaStore
@@ -8,6 +9,12 @@ extension PostgresError {
     /// Connection pools recognize a lost connection by the words "terminating connection".
     static let shuttingDown = PostgresError("57P01", "terminating connection because the agent is shutting down")
     static let disconnected = PostgresError("08006", "the connection to the client was lost")
+    static let changedResultType = {
+        var error = PostgresError("0A000", "cached plan must not change result type")
+        // Drivers prepare the statement again when they see this routine.
+        error.routine = "RevalidateCachedQuery"
+        return error
+    }()
 
     /// Converts any error that a statement can throw.
     ///
@@ -15,6 +22,8 @@ extension PostgresError {
     init(_ error: any Error, schema: @autoclosure () -> DeclaredSchema? = nil) {
         if let error = error as? PostgresError {
             self = error
+        } else if let failure = (error as? StoreError).flatMap({ ExpressionFunctions.Failure($0) }) {
+            self.init(failure.code, failure.message)
         } else if let error = error as? StoreError {
             self = error.detail.map { Self.describe($0, error.description, schema()) } ?? .init(Self.state(of: error), error.description)
         } else {
@@ -61,9 +70,13 @@ extension PostgresError {
         }
     }
 
+    /// What a reader makes of SQLITE_NOMEM.
+    private static let readerOutOfMemory = StoreError.sqlite(code: 7, message: "", sql: nil).ofReader
+
     private static func state(of error: StoreError) -> String {
-        if error.isMigrationConflict || error == .outdatedPlan { return "40001" }
+        if error.isMigrationConflict || error == .outdatedPlan || error == .serializationFailure { return "40001" }
         if error == .notReadOnly { return "25006" }
+        if error.ofReader == readerOutOfMemory { return "53200" }
         if case .statementRefused = error { return "0A000" }
         // SQLite has one result code for all mistakes in a statement, so only its own messages identify its limits.
         if case .sqlite(1, let message, _) = error {

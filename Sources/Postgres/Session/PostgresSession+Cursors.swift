@@ -21,7 +21,10 @@ extension PostgresSession {
         try portal.charge?.set(1_024 + 64 * plan.sql.utf8.count + declaration.parameters.memoryBytes, for: "a cursor")
         try add(portal, as: node.string("portalname") ?? "")
         // The query starts now, because a cursor sees the data as of its declaration.
-        portal.outcome = try run(plan, declaration.parameters)
+        do { portal.outcome = try run(plan, declaration.parameters) } catch {
+            portals[node.string("portalname") ?? ""] = nil
+            throw error
+        }
         portal.cursor = portal.outcome?.rows.map {
             ScrollingCursor($0, canScroll: options & CursorOption.noScroll == 0, memory: shared.memory)
         }
@@ -74,7 +77,7 @@ extension PostgresSession {
 
     func closeCursor(_ node: ParseNode) throws -> StatementOutcome {
         guard let name = node.string("portalname") else {
-            portals = portals.filter { $0.key.isEmpty }
+            portals = portals.filter { $0.key.wrappedValue.isEmpty }
             return .done("CLOSE CURSOR ALL")
         }
         _ = try portal(named: name, kind: "cursor")

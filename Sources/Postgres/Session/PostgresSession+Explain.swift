@@ -6,9 +6,6 @@ import PatinaPostgresTypes
 
 /// EXPLAIN, which shows SQLite's plan for the translated query. It has no costs, and ANALYZE measures only the whole query.
 extension PostgresSession {
-    private typealias Step = (depth: Int, text: String)
-    private typealias Measurement = (rows: Int, milliseconds: Double)
-
     func explainColumns(_ node: ParseNode) throws -> [ResultColumn] {
         [ResultColumn(name: "QUERY PLAN", type: try explainOption("format", of: node) == "json" ? .json : .text)]
     }
@@ -18,7 +15,7 @@ extension PostgresSession {
         guard format == "text" || format == "json" else { throw PostgresError.unsupported("EXPLAIN with the format \(format)") }
         guard let plan = portal.plan, !plan.writes else { throw PostgresError.unsupported("EXPLAIN of a statement that writes") }
         let steps = try steps(of: plan, portal.parameters)
-        var measurement: Measurement?
+        var measurement: ExplainOutput.Measurement?
         if try explainOption("analyze", of: node).flatMap(SessionVariable.boolean) == true {
             let start = Instant.now
             let rows = try run(plan, portal.parameters).rows
@@ -28,7 +25,7 @@ extension PostgresSession {
         }
         var lines = steps.map { String(repeating: "  ", count: $0.depth) + $0.text }
         if let measurement { lines += ["Actual Rows: \(measurement.rows)", "Execution Time: \(measurement.milliseconds) ms"] }
-        let rows: [[Value]] = format == "json" ? [[.text(Self.json(steps, measurement))]] : lines.map { [.text($0)] }
+        let rows: [[Value]] = format == "json" ? [[.text(ExplainOutput.json(steps, measurement))]] : lines.map { [.text($0)] }
         return StatementOutcome(tag: .fixed("EXPLAIN"), rows: ResultRows(rows))
     }
 
@@ -37,11 +34,11 @@ extension PostgresSession {
         try node.nodes("options").last { $0.string("defname") == name }.map { try CopyOptions.text(of: $0)?.lowercased() ?? "true" }
     }
 
-    private func steps(of plan: StatementPlan, _ parameters: [Value]) throws -> [Step] {
+    private func steps(of plan: StatementPlan, _ parameters: [Value]) throws -> [ExplainOutput.Step] {
         var statement = try plan.statement(parameters)
         statement.sql = "EXPLAIN QUERY PLAN " + statement.sql
         let rows = stream(statement, binding: plan.binding, in: nil)
-        var (steps, depths) = ([Step](), [Value: Int]())
+        var (steps, depths) = ([ExplainOutput.Step](), [Value: Int]())
         // The columns are the step's number, that of its parent, an unused one, and the text.
         while let row = try rows.next(), row.count == 4 {
             let depth = depths[row[1]].map { $0 + 1 } ?? 0
@@ -50,9 +47,14 @@ extension PostgresSession {
         }
         return steps
     }
+}
+
+private enum ExplainOutput {
+    typealias Step = (depth: Int, text: String)
+    typealias Measurement = (rows: Int, milliseconds: Double)
 
     /// The steps become the nested `Plans` of one root.
-    private static func json(_ steps: [Step], _ measurement: Measurement?) -> [UInt8] {
+    static func json(_ steps: [Step], _ measurement: Measurement?) -> [UInt8] {
         var writer = JSONWriter()
         writer.raw("[{\"Plan\": {\"Node Type\": \"Result\", ")
         if let measurement { writer.plain("\"Actual Rows\": \(measurement.rows), ") }

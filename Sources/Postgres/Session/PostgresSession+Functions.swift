@@ -3,8 +3,8 @@ import PatinaIO
 import PatinaPostgresCatalog
 import PatinaPostgresTypes
 
-/// The SQL functions and system views that need the session.
-extension PostgresSession {
+/// The SQL functions that need the session.
+enum SessionFunctions {
     static let library: FunctionLibrary = {
         var library = FunctionLibrary.withCatalog
         addSettingFunctions(to: &library)
@@ -70,7 +70,7 @@ extension PostgresSession {
             return void
         }
         library.addRows("pg_listening_channels() text stable") { call in
-            ((call.context.session as? PostgresSession)?.channels.keys.sorted() ?? []).map { [.text($0)] }
+            ((call.context.session as? PostgresSession)?.channels.sortedKeys ?? []).map { [.text($0)] }
         }
         add("pg_cancel_backend(int4) bool volatile", to: &library) { session, call in
             try session.signal(try call.integer(0)) { $0.cancel() }
@@ -120,8 +120,11 @@ extension PostgresSession {
         guard let text = address?.description, let colon = text.lastIndex(of: ":") else { return .null }
         return try PostgresType.inet.parse(text: Array(text[..<colon].filter { $0 != "[" && $0 != "]" }.utf8), context)
     }
+}
 
-    private func signal(_ process: Int64, _ action: (SessionControl) -> Void) throws -> Value {
+/// What those functions and the system views do with the session.
+extension PostgresSession {
+    fileprivate func signal(_ process: Int64, _ action: (SessionControl) -> Void) throws -> Value {
         guard let other = shared.allSessions.first(where: { Int64($0.key.process) == process }) else {
             warn("01000", "PID \(process) is not a PostgreSQL server process")
             return .boolean(false)
@@ -135,9 +138,14 @@ extension PostgresSession {
 
     // MARK: Waiting
 
-    private func lock(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
+    fileprivate func lock(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
+        guard try acquire(claim, waits: waits) else { return false }
+        if claim.isTransactional, !transaction.locks.contains(claim) { transaction.locks.append(claim) }
+        return true
+    }
+
+    private func acquire(_ claim: AdvisoryLocks.Claim, waits: Bool) throws -> Bool {
         let (locks, process) = (shared.locks, control.key.process)
-        transaction.holdsLocks = transaction.holdsLocks || claim.isTransactional
         if try locks.acquire(claim, by: process) { return true }
         guard waits else { return false }
         defer { locks.stopWaiting(process) }
@@ -152,12 +160,16 @@ extension PostgresSession {
     }
 
     /// Blocks the thread that runs the statement until `attempt` returns nil. Otherwise it returns the time of its next call.
-    private func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
+    fileprivate func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
         defer { shared.waitingStatements.subtract(1, ordering: .relaxed) }
         guard shared.waitingStatements.add(1, ordering: .relaxed).newValue <= PostgresLimits.waitingStatements else {
             throw PostgresError(
                 "53400", "\(PostgresLimits.waitingStatements) statements are already sleeping or waiting for advisory locks")
         }
+        // The client has asked for this wait, and the lock's holder may be waiting for the writer.
+        let lease = writerWait == nil ? connection.lease : nil
+        lease?.setWaitingForClient(true)
+        defer { lease?.setWaitingForClient(false) }
         while let next = try attempt() {
             try context.checkInterrupt()
             if let allowed = writerWait, allowed <= .zero {

@@ -2,6 +2,7 @@ import PatinaCore
 import PatinaPostgresCatalog
 import PatinaPostgresSQL
 import PatinaPostgresTypes
+import PatinaPostgresWire
 import PatinaStore
 
 /// The statements that the session carries out itself, except for transaction control, cursors, COPY and notifications.
@@ -14,7 +15,7 @@ extension PostgresSession {
         case "VariableShowStmt": return try show(node)
         case "DiscardStmt": return try discard(node)
         case "PrepareStmt": return try prepare(entry)
-        case "ExecuteStmt": return try execute(entry)
+        case "ExecuteStmt": return try execute(entry, formats: portal.formats)
         case "DeallocateStmt": return try deallocate(node)
         case "DeclareCursorStmt": return try declareCursor(node, from: portal)
         case "FetchStmt": return try fetch(node)
@@ -45,13 +46,13 @@ extension PostgresSession {
 
     /// The value that SHOW reports; nil for an unknown setting.
     func setting(_ name: String) -> String? {
-        let key = name.lowercased()
+        let key = folded(name)
         return characteristic(key) ?? variables[key]
     }
 
     /// - Parameter value: nil for the default.
     func set(_ name: String, to value: String?, isLocal: Bool) throws {
-        let key = name.lowercased()
+        let key = folded(name)
         guard characteristic(key) != nil, let variable = SessionVariable.named(key) else {
             return try changeVariables { try $0.set(name, to: value, isLocal: isLocal) }
         }
@@ -138,7 +139,7 @@ extension PostgresSession {
         return .done("PREPARE")
     }
 
-    private func execute(_ entry: ParseTree.Entry) throws -> StatementOutcome {
+    private func execute(_ entry: ParseTree.Entry, formats: FormatCodes) throws -> StatementOutcome {
         let (name, arguments) = (entry.node.string("name") ?? "", entry.node.nodes("params"))
         let query = try preparedQuery(named: name)
         if case .utility = query.statement.body { throw PostgresError.unsupported("EXECUTE of a utility statement") }
@@ -148,7 +149,7 @@ extension PostgresSession {
                 "42601", "wrong number of parameters for prepared statement \"\(name)\"",
                 detail: "Expected \(query.parameterTypes.count) parameters but got \(arguments.count).")
         }
-        return try run(plan, arguments.isEmpty ? [] : try evaluate(arguments, of: entry.text, as: query.parameterTypes))
+        return try run(plan, arguments.isEmpty ? [] : try evaluate(arguments, of: entry.text, as: query.parameterTypes), formats: formats)
     }
 
     /// Evaluates the arguments of EXECUTE as the list of a SELECT, and assigns them to the parameters' types.
@@ -163,7 +164,7 @@ extension PostgresSession {
         guard !plan.usesTables, let row = try run(plan, []).rows?.next(), let columns = plan.columns, row.count == types.count,
             columns.count == types.count
         else { throw PostgresError("0A000", "cannot use a subquery or a set in an EXECUTE parameter") }
-        return try types.indices.map { index in
+        func assign(_ index: Int) throws -> Value {
             let isLiteral = arguments[index].kind == "A_Const" && columns[index].type == .text
             switch FunctionLibrary.cast(from: isLiteral ? .unknown : columns[index].type, to: types[index], .assignment) {
             case .unchanged?: return row[index]
@@ -174,11 +175,12 @@ extension PostgresSession {
                 )
             }
         }
+        return try FunctionMeter.scope(context) { try types.indices.map(assign) }
     }
 
     private func deallocate(_ node: ParseNode) throws -> StatementOutcome {
         guard let name = node.string("name") else {
-            prepared = prepared.filter { $0.key.isEmpty }
+            prepared = prepared.filter { $0.key.wrappedValue.isEmpty }
             return .done("DEALLOCATE ALL")
         }
         _ = try preparedQuery(named: name)
@@ -196,7 +198,6 @@ extension PostgresSession {
         if node.integer("mode") > rowExclusiveMode {
             try requireWritable("LOCK TABLE")
             try takeWriter()
-            try runInLease([Statement("SELECT 1")])
         }
         return .done("LOCK TABLE")
     }

@@ -52,6 +52,9 @@ package final class CatalogScope: RelationScope, Sendable {
         }
     }
 
+    /// pg_dump and the scripts that it writes clear the search path. They need definitions that PostgreSQL accepts.
+    package var isDumping: Bool { session.searchPath.allSatisfy(\.isEmpty) }
+
     func isOnPath(_ schema: String) -> Bool { schema == "pg_catalog" || session.searchPath.contains(schema) }
 
     /// The name as SQL text, with its schema if the search path would not find it.
@@ -63,7 +66,7 @@ package final class CatalogScope: RelationScope, Sendable {
         if table.kind == .view {
             let columns = table.columns.map { RelationColumn(name: $0.name, number: $0.number, type: $0.type) }
             return Relation(
-                oid: table.oid, schema: "public", name: table.name, source: .view(table.declared.annotations[.query] ?? ""),
+                oid: table.oid, schema: "public", name: table.name, source: .view(ViewDefinition(of: table).query(in: catalog)),
                 columns: columns)
         }
         var relation = Relation(oid: table.oid, schema: "public", name: table.name, source: .table, columns: table.columns.map(Self.column))
@@ -78,6 +81,7 @@ package final class CatalogScope: RelationScope, Sendable {
             let (names, isPhysical) = (table.names(of: index.terms.map(\.column)), index.isPrimary && !table.declared.hasHiddenKey)
             relation.keys.append(Relation.Key(name: index.name, columns: names, isPrimary: index.isPrimary, isPhysical: isPhysical))
         }
+        relation.indexedExpressions = table.indexedExpressions
         if let key = table.primaryKey, key.isTableKey, table.declared.keyConflictAction == nil, session.mayRead(table.name) {
             let columns = table.names(of: key.columns)
             relation.duplicateKeyError = { [name = table.name, constraint = key.name] values, context in
@@ -130,7 +134,7 @@ package final class CatalogScope: RelationScope, Sendable {
 
     private static func relation(_ sequence: CatalogSequence) -> Relation {
         let source = Relation.Source.rows { context in
-            let last = try of(context).session.sequences?.allocator.last(sequence)
+            let last = try of(context).session.sequences?.last(sequence)
             return [[.integer(last ?? sequence.start), .integer(0), .boolean(last != nil)]]
         }
         return Relation(oid: sequence.oid, schema: "public", name: sequence.name, source: source, columns: sequenceColumns)

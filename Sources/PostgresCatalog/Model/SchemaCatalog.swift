@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaHost
+import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
 import PatinaSchema
@@ -103,6 +104,9 @@ package final class SchemaCatalog: Sendable {
         if ids.count == 2, let owner = tables[ids[0]], let column = owner.column(id: ids[1]) {
             sequence.owner = .init(tableOID: owner.oid, table: owner.name, column: column.name, columnNumber: column.number)
         }
+        if let key = annotations[.inheritedCounter], key.utf8.count == sequence.key.utf8.count, key.allSatisfy(\.isHexDigit) {
+            sequence.key = key
+        }
         sequence.comment = table.comment
         return sequence
     }
@@ -130,6 +134,15 @@ package final class SchemaCatalog: Sendable {
         tables.filter { $0.kind == .view && $0.declared.annotations.names(.list).containsBytewise(name) }
     }
 
+    /// The OIDs of the relations that a column's default names in `regclass` constants.
+    func relations(inDefaultOf column: CatalogColumn) -> [UInt32] {
+        guard let text = column.recordedDefault, text.containsBytes(of: "::regclass") else { return [] }
+        return ((try? ParseTree.expression(text))?.subtree ?? []).compactMap { node in
+            guard node.node("typeName")?.strings("names").last == "regclass", let name = node.node("arg")?.stringValue else { return nil }
+            return (try? PostgresName.parts(of: name))?.last.flatMap(relationOID(named:))
+        }
+    }
+
     /// The table and the key that a foreign key refers to, or nil if the client may not see that table.
     func parent(of key: DeclaredForeignKey) -> (table: CatalogTable, columns: [Int], index: CatalogIndex?)? {
         guard let table = tablesByID[key.parentTable] else { return nil }
@@ -145,7 +158,7 @@ package final class SchemaCatalog: Sendable {
         table.constraints.filter { $0.foreignKey.map { tablesByID[$0.parentTable] != nil } ?? true }
     }
 
-    fileprivate func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
+    func probes(from allocator: IdentityAllocator) -> [IdentityProbe] {
         guard !sequences.isEmpty else { return [] }
         let generation = allocator.generation
         guard probedGeneration.load(ordering: .relaxed) != generation else { return [] }
@@ -156,14 +169,6 @@ package final class SchemaCatalog: Sendable {
 }
 
 extension IdentityAllocator {
-    /// The queries to run, and to pass to `seed`, before a statement that may call `nextval`. Usually there are none.
-    package func probes(for catalog: SchemaCatalog) -> [IdentityProbe] { catalog.probes(from: self) }
-
     /// Whether a statement that may call `nextval` must wait.
     package func delays(statementsOf catalog: SchemaCatalog) -> Bool { !isUsable.load(ordering: .acquiring) && !catalog.sequences.isEmpty }
-
-    /// Carries out the RESTART IDENTITY of a TRUNCATE on this node.
-    package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) {
-        for sequence in catalog.sequences where sequence.owner.map({ tables.containsBytewise($0.table) }) ?? false { restart(sequence) }
-    }
 }

@@ -19,6 +19,9 @@ final class Translation {
     static let maximumCommonTables = 200
     /// PostgreSQL's limit on the entries of a select list.
     static let maximumOutputs = 1_664
+    /// How many bytes the constants of a statement may have beyond their text. A literal such as `1e16000` grows 2,000 times. Calls are
+    /// no longer folded after the first limit, and the statement fails after the second.
+    static let (maximumFoldedGrowth, maximumConstantGrowth) = (1 << 20, 64 << 20)
 
     /// A relation of the system catalogue, and the columns that the statement uses.
     final class CatalogUse {
@@ -53,12 +56,17 @@ final class Translation {
     var volatileUses = 0
     var catalogUses: [CatalogUse] = []
     var locksRows = false
+    /// Nil unless they are to be recorded.
+    var bindings: QueryBindings?
     /// Whether the statement keeps state in the function context, which each execution has to reset first.
     var keepsState = false
     var (viewDepth, viewUses) = (0, 0)
     /// How many constructs that may skip an operand, such as CASE, enclose the expression that is being analysed.
     var conditionalDepth = 0
     var planningError: PostgresError?
+    /// The bytes that parsing and folding have added to the constants.
+    private(set) var constantGrowth = 0
+    private lazy var constantMemory = HeldMemory.make(for: context)
     weak var commonWrites: (any CommonWrites)?
     /// Long lists repeat a few operators, and resolving one compares all its overloads.
     private var operators: [OperatorUse: BoundFunction] = [:]
@@ -87,6 +95,7 @@ final class Translation {
             throw failure("42P01", "relation \"\(schema.map { $0 + "." } ?? "")\(name)\" does not exist", at: node.position)
         }
         if case .table = relation.source { tables.append(relation.name) }
+        bind(node, to: relation)
         return relation
     }
 
@@ -96,8 +105,7 @@ final class Translation {
             let (used, rows) = (use.isUsed.indices.filter { use.isUsed[$0] }, use.rows)
             try TermEmitter.checkWidth(used.count, at: nil)
             let source = emitter.rows([]) { call in
-                var iterator = try rows(call.context).makeIterator()
-                return { iterator.next().map { row in used.map { $0 < row.count ? row[$0] : .null } } }
+                try call.rows(rows(call.context).map { row in used.map { $0 < row.count ? row[$0] : Value.null } })
             }
             let columns = (["rowid AS n"] + used.enumerated().map { "c\($0) AS c\($1)" }).joined(separator: ", ")
             return "\(use.sqlName) AS MATERIALIZED (SELECT \(columns) FROM \(source))"
@@ -110,7 +118,7 @@ extension Translation {
     /// Returns nil if PostgreSQL has no cast in this context. An untyped literal is parsed, and an untyped parameter takes the type.
     func cast(_ term: Term, to target: PostgresType, _ context: PostgresCast.Context) throws -> Term? {
         if [PostgresType.any, .unknown, .anyelement, .anynonarray, .anyarray].contains(target) { return try typed(term) }
-        let source = term.isUntyped ? try giveType(target.base, to: term) : term
+        let source = term.isUntyped ? bind(constant: try giveType(target.base, to: term)) : term
         if source.type.oid == target.oid, target.typmod < 0 || target.typmod == source.type.typmod {
             return source.type == target ? source : source.with(type: target)
         }
@@ -167,15 +175,36 @@ extension Translation {
         guard case .call(let call) = term.kind, call.function.volatility == .immutable else { return term }
         let values = term.arguments.compactMap(\.constant)
         guard values.count == term.arguments.count else { return term }
+        // A long result, as of `repeat`, would stay in memory with the prepared statement. The meter stops the call before it builds one.
+        let given = values.reduce(32) { $0 + $1.contentLength + 16 }
+        let longest = given + min(4096 + 7 * given, max(0, Self.maximumFoldedGrowth - constantGrowth))
         do {
-            let value = try call.call(values, context)
-            // A long result, as of `repeat`, would stay in memory with the prepared statement.
-            guard value.contentLength <= values.reduce(4096, { $0 + 8 * $1.contentLength + 16 }) else { return term }
+            let value = try FunctionMeter.scope(context, limits: .init(bytes: 128 * (given + 4096))) { try call.call(values, context) }
+            guard value.contentLength <= longest else { return term }
+            try countGrowth(from: given, to: value)
             return Term(value, term.type, at: term.position)
         } catch {
-            if conditionalDepth == 0, planningError == nil { planningError = error as? PostgresError }
+            // The plan may be cached, so it must not keep a timeout or a lack of memory.
+            if conditionalDepth == 0, planningError == nil, !FunctionMeter.raised(error) { planningError = error as? PostgresError }
             return term
         }
+    }
+
+    /// Parses a literal.
+    func constant(_ text: [UInt8], as type: PostgresType) throws -> Value {
+        let value = try FunctionMeter.scope(context) { try type.parse(text: text, context) }
+        try countGrowth(from: text.count + 32, to: value)
+        return value
+    }
+
+    private func countGrowth(from bytes: Int, to value: Value) throws {
+        guard value.contentLength > bytes else { return }
+        constantGrowth += value.contentLength - bytes
+        guard constantGrowth <= Self.maximumConstantGrowth else {
+            throw failure(
+                "54000", "the constants of the statement need more than \(Self.maximumConstantGrowth >> 20) MiB", hint: "Split it.")
+        }
+        try constantMemory.add(value.contentLength - bytes)
     }
 
     private func giveType(_ type: PostgresType, to term: Term) throws -> Term {
@@ -183,7 +212,7 @@ extension Translation {
         // Monitoring queries pass a constant log position to functions that return NULL here.
         case .constant where type.name == "pg_lsn": return term.with(type: type)
         case .constant(.text(let bytes)):
-            return Term(try positioned(at: term.position) { try type.parse(text: bytes, context) }, type, at: term.position)
+            return Term(try positioned(at: term.position) { try constant(bytes, as: type) }, type, at: term.position)
         case .parameter(let number):
             if let known = parameterTypes?[number - 1], known != .unknown, known != type {
                 var error = failure("42P08", "inconsistent types deduced for parameter $\(number)", at: term.position)

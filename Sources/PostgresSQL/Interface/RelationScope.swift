@@ -34,6 +34,9 @@ package struct Relation: Sendable {
         }
     }
 
+    /// An index term that calls `ExpressionFunctions`: an encoded `ExpressionDefinition`, and the numbers of its columns.
+    package typealias IndexedExpression = (definition: String, columns: [Int])
+
     /// A unique index with a predicate or an expression, in SQLite's dialect.
     package struct InferredIndex: Sendable {
         package var terms: [String]
@@ -59,6 +62,7 @@ package struct Relation: Sendable {
     package var duplicateKeyError: (@Sendable ([Value], FunctionContext) -> PostgresError)?
     /// The tables with a foreign key to this one. TRUNCATE needs them.
     package var referencingTables: [String] = []
+    package var indexedExpressions: [IndexedExpression] = []
 
     package init(oid: UInt32, schema: String, name: String, source: Source, columns: [RelationColumn], keys: [Key] = []) {
         (self.oid, self.schema, self.name, self.source, self.columns, self.keys) = (oid, schema, name, source, columns, keys)

@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// Questions that the analysis asks about subtrees.
 extension ParseNode {
     /// The name of a column reference without a qualifier.
@@ -9,10 +11,20 @@ extension ParseNode {
         return nil
     }
 
+    /// This node and all below it.
+    package var subtree: [ParseNode] {
+        var (nodes, next) = ([self], 0)
+        while next < nodes.count {
+            nodes += nodes[next].children
+            next += 1
+        }
+        return nodes
+    }
+
     var hasWriteInWith: Bool { node("withClause")?.nodes("ctes").contains { $0.node("ctequery")?.kind != "SelectStmt" } ?? false }
 
     func mentionsTable(_ name: String) -> Bool {
-        contains { $0.kind == "RangeVar" && !$0.has("schemaname") && $0.string("relname") == name }
+        contains { $0.kind == "RangeVar" && !$0.has("schemaname") && $0.string("relname") === name }
     }
 
     /// Whether the trees are equal apart from their positions.

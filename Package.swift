@@ -152,7 +152,7 @@ let package = Package(
         .target(
             name: "PatinaPostgresCatalog",
             dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaHost", "PatinaPostgresTypes", "PatinaPostgresSQL"],
-            path: "Sources/PostgresCatalog", swiftSettings: strict),
+            path: "Sources/PostgresCatalog", exclude: ["definitions.md"], swiftSettings: strict),
         .target(
             name: "PatinaPostgres",
             dependencies: [

@@ -4,7 +4,7 @@ import PatinaPostgresTypes
 import PatinaSQLite
 import PatinaSchema
 
-/// Chooses the SQLite text of a check, an index expression or a generated column (`docs/internals/postgres-definitions.md`).
+/// Chooses the SQLite text of a check, an index expression or a generated column (`Sources/PostgresCatalog/definitions.md`).
 struct StoredExpressionWriter {
     let scope: CatalogScope
     let context: FunctionContext

@@ -3,7 +3,7 @@ import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSchema
 
-/// A view's query, and the state of the schema in which its names were resolved (`docs/internals/postgres-definitions.md`).
+/// A view's query, and the state of the schema in which its names were resolved (`Sources/PostgresCatalog/definitions.md`).
 struct ViewDefinition {
     /// A table or a view that the query reads.
     struct Source {

@@ -3,7 +3,7 @@ import PatinaCore
 import Synchronization
 
 /// The SQL functions through which checks, indexes and generated columns evaluate an expression of the PostgreSQL port. Their arguments
-/// are the expression's definition and the values of its columns (`docs/internals/postgres-definitions.md`).
+/// are the expression's definition and the values of its columns (`Sources/PostgresCatalog/definitions.md`).
 package enum ExpressionFunctions {
     /// Reports a failure as a violated CHECK constraint, which only local writes enforce.
     package static let raising = "patina_expression"

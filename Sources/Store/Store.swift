@@ -369,6 +369,7 @@ public final class Store: TransactionOwner {
 
     func commitWriting() throws(StoreError) {
         if replica.hasNewSchema || context.recorder?.hasForeignChanges == true { replica.tally?.isIncomplete = true }
+        replica.tally?.activity.willCommit(schemaRevision: replica.schemaRevision)
         try commitAndPublish()
         replica.tally?.commit(replica.sites)
         if replica.hasNewSchema || statementRunner.hasNewStatistics {

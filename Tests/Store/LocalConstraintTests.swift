@@ -16,12 +16,13 @@ struct LocalConstraintTests {
         "CREATE TABLE defaulting (id INTEGER PRIMARY KEY, p INTEGER DEFAULT 1 REFERENCES p ON DELETE SET DEFAULT)",
         "CREATE TABLE restricting (id INTEGER PRIMARY KEY, p INTEGER REFERENCES p ON DELETE RESTRICT)",
         "CREATE TABLE deferring (id INTEGER PRIMARY KEY, a TEXT, b INTEGER, FOREIGN KEY (a, b) REFERENCES q DEFERRABLE INITIALLY DEFERRED)",
+        "CREATE TABLE checked (id INTEGER PRIMARY KEY CHECK (id > 0), u UNIQUE, v TEXT COLLATE NOCASE NOT NULL CHECK (v IN (1, 'a')))",
         "INSERT INTO p (id, code) VALUES (1, 'a'), (2, 'b'), (3, 'c'), (4, 'd')",
         "INSERT INTO q VALUES ('k', 1, 1, 1), ('l', 101, 1, NULL)",
         "INSERT INTO cascading VALUES (1, 2, NULL), (2, 1, 1), (3, 1, 2)", "INSERT INTO nulling VALUES (1, 'B'), (2, 'c')",
         "INSERT INTO defaulting VALUES (1, 2)", "INSERT INTO restricting VALUES (1, 4)", "INSERT INTO deferring VALUES (1, 'k', 1)",
     ]
-    private static let tables = ["p", "q", "cascading", "nulling", "defaulting", "restricting", "deferring"]
+    private static let tables = ["p", "q", "cascading", "nulling", "defaulting", "restricting", "deferring", "checked"]
 
     /// One transaction on each line, with " ; " between its statements. They run in order.
     private static let transactions = """
@@ -45,6 +46,11 @@ struct LocalConstraintTests {
         INSERT INTO p (id, code) VALUES (1, 'j') ON CONFLICT (code) DO UPDATE SET n = 99
         INSERT INTO q VALUES ('z', 9, 2, 2) ON CONFLICT (y, x) DO UPDATE SET y = 20
         INSERT INTO p (id, code) VALUES (1, 'a') ON CONFLICT (id) DO UPDATE SET n = 50
+        INSERT INTO checked VALUES (1, 1, 1), (2, 1, 1), (NULL, 1, 'A') ON CONFLICT DO NOTHING
+        INSERT INTO checked VALUES (2, 1, NULL) ON CONFLICT DO NOTHING
+        INSERT INTO checked VALUES (2, 1, 'b') ON CONFLICT (u) DO NOTHING
+        INSERT INTO checked VALUES (0, 1, 'a') ON CONFLICT DO NOTHING
+        INSERT OR IGNORE INTO checked VALUES (2, 1, NULL), (3, 1, 'b'), (4, 1, 'a')
         REPLACE INTO p (id, code) VALUES (20, 'I'), (21, 'i')
         INSERT INTO cascading VALUES (4, 99, NULL)
         INSERT INTO cascading VALUES (5, NULL, 6), (6, '3', NULL)

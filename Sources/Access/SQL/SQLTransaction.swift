@@ -14,6 +14,10 @@ package protocol SessionSQLAccess: SQLAccess {
     /// Equals `schema().revision`, and costs one lock.
     var schemaRevision: UInt64 { get }
 
+    /// Readers see a commit shortly before its schema is published. This blocks until `schema()` is at least as new as the data that any
+    /// query has seen so far, and returns its revision.
+    func awaitSchemaRevision() throws(StoreError) -> UInt64
+
     /// Equals `schema().migrations`, and costs one lock.
     var migrations: UInt64 { get }
 

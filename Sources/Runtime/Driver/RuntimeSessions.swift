@@ -17,6 +17,8 @@ extension NodeRuntime: SessionSQLProvider {
 extension RuntimeSQLAccess: SessionSQLAccess {
     var schemaRevision: UInt64 { node.writer.schemas.revision }
 
+    func awaitSchemaRevision() throws(StoreError) -> UInt64 { try node.writer.schemas.awaitRevision(of: node.readers.source.activity) }
+
     var migrations: UInt64 { node.writer.schemas.migrations }
 
     func schema() -> SessionSchema { node.writer.schemas.current.visible(to: bearer) }
@@ -39,7 +41,7 @@ extension RuntimeSQLAccess: SessionSQLAccess {
     func begin(_ kind: SQLTransactionKind, expired: @escaping @Sendable (StoreError) -> Void) -> any SQLTransaction {
         let mailbox = TransactionMailbox(schema: node.writer.schemas.current, by: bearer, expired: expired)
         switch kind {
-        case .snapshot: node.readers.snapshots.begin(mailbox, node.readers) { [schemas = node.writer.schemas] in schemas.current }
+        case .snapshot: node.readers.snapshots.begin(mailbox, node.readers, schemas: node.writer.schemas)
         case .write(let terms):
             // A token that can write nothing must not be able to keep the writer waiting.
             if let rights = bearer?.rights, rights.write == .named([]), !rights.changesSchema {

@@ -18,8 +18,7 @@ final class ReadSnapshots: Sendable {
 
     var isEmpty: Bool { state.withLock { $0.open.isEmpty } }
 
-    /// - Parameter schema: returns the committed schema.
-    func begin(_ mailbox: TransactionMailbox, _ readers: ReaderPool, schema: @escaping @Sendable () -> SessionSchema) {
+    func begin(_ mailbox: TransactionMailbox, _ readers: ReaderPool, schemas: SchemaPublisher) {
         mailbox.setWithdrawal { [self, weak mailbox] in
             let withdrawn = state.withLock { state in state.waiting.firstIndex { $0 === mailbox }.map { state.waiting.remove(at: $0) } }
             withdrawn?.end(because: .interrupted, isAnswered: true)
@@ -35,7 +34,7 @@ final class ReadSnapshots: Sendable {
             while let mailbox = next {
                 mailbox.setWithdrawal(nil)
                 var session = ReadSnapshot(mailbox: mailbox)
-                session.run(readers, schema: schema)
+                session.run(readers, schemas: schemas)
                 next = admit(after: mailbox)
             }
         }
@@ -69,19 +68,20 @@ final class ReadSnapshots: Sendable {
 
 /// Runs the requests of one read-only transaction.
 private struct ReadSnapshot {
+    /// How often a snapshot is taken while the schema keeps changing.
+    private static let attempts = 16
+
     let mailbox: TransactionMailbox
     /// The queries whose sinks are full.
     private var suspended: [RunningQuery] = []
 
     init(mailbox: TransactionMailbox) { self.mailbox = mailbox }
 
-    mutating func run(_ readers: ReaderPool, schema: () -> SessionSchema) {
+    mutating func run(_ readers: ReaderPool, schemas: SchemaPublisher) {
         do throws(StoreError) {
             let connection = try ReaderConnection(readers.source, watchdog: readers.watchdog)
             defer { connection.close(readers.watchdog) }
-            mailbox.publish(readers.source.activity?.counts)
-            let snapshot = try connection.reader.holdSnapshot()
-            mailbox.publish(schema())
+            let snapshot = try hold(connection, readers.source.activity, schemas)
             defer {
                 for query in suspended { finish(query, mailbox.abortion ?? .interrupted) }
                 withExtendedLifetime(snapshot) {}
@@ -90,6 +90,21 @@ private struct ReadSnapshot {
         } catch {
             mailbox.end(because: error.ofReader, isAnswered: false)
         }
+    }
+
+    /// Takes a snapshot during which the schema did not change, and publishes that schema.
+    private func hold(_ connection: ReaderConnection, _ activity: TableActivity?, _ schemas: SchemaPublisher) throws(StoreError)
+        -> AnyObject
+    {
+        for _ in 0..<Self.attempts {
+            let schema = schemas.current
+            mailbox.publish(activity?.counts)
+            let snapshot = try connection.reader.holdSnapshot()
+            guard try schemas.awaitRevision(of: activity) == schema.revision else { continue }
+            mailbox.publish(schema)
+            return snapshot
+        }
+        throw .outdatedPlan
     }
 
     private mutating func serve(_ connection: ReaderConnection) throws(StoreError) {

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaIO
 import PatinaProtocol
 import PatinaStore
 import Synchronization
@@ -11,9 +12,12 @@ final class SchemaPublisher: Sendable {
         var source: UInt64?
     }
 
+    /// How long a reader waits for the commit of a schema change.
+    private static let publicationWait = Duration.seconds(30)
+
     private let isStarted = Atomic<Bool>(false)
     private let revisions = Atomic<UInt64>(0)
-    private let state = Mutex(State())
+    private let state = Monitor(State())
 
     var current: SessionSchema { state.withLock { $0.schema } }
     var revision: UInt64 { state.withLock { $0.schema.revision } }
@@ -35,11 +39,21 @@ final class SchemaPublisher: Sendable {
         state.withLock { [source = store.schemaRevision] in $0.source == source ? $0.schema.revision : nil }
     }
 
+    /// Blocks until the schema of every commit that has begun is published, and returns its revision. The writer must not call it.
+    func awaitRevision(of activity: TableActivity?) throws(StoreError) -> UInt64 {
+        let (newest, deadline) = (activity?.newestSchemaRevision ?? 0, Instant.coarseNow + Self.publicationWait)
+        let revision: UInt64? = state.waitWithDeadline { state in
+            (state.source ?? newest) >= newest ? .done(state.schema.revision) : .waiting(until: deadline)
+        }
+        guard let revision else { throw .busy(message: "a schema change is still being committed: try again") }
+        return revision
+    }
+
     private func update(_ store: Store) throws(StoreError) {
         let source = store.schemaRevision
         guard source != state.withLock({ $0.source }) else { return }
         let schema = try read(store, after: current)
-        state.withLock { $0 = State(schema: schema, source: source) }
+        state.withLockBroadcasting { $0 = State(schema: schema, source: source) }
     }
 
     /// The store's schema, with the changes of its open transaction. It has the revision of `previous` if nothing differs.

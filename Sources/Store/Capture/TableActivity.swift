@@ -44,6 +44,12 @@ package final class TableActivity: Sendable {
     let entries = Mutex<[Entry]>([])
     fileprivate let commits = Atomic<UInt64>(0)
     private let epoch = Atomic<UInt64>(0)
+    private let schemaRevision = Atomic<UInt64>(0)
+
+    /// The `Store.schemaRevision` of the last commit that has begun. No reader has seen the data of a later one.
+    package var newestSchemaRevision: UInt64 { schemaRevision.load(ordering: .sequentiallyConsistent) }
+
+    func willCommit(schemaRevision revision: UInt64) { schemaRevision.store(revision, ordering: .sequentiallyConsistent) }
 
     package var counts: ChangeCounts {
         ChangeCounts(

@@ -71,14 +71,42 @@ struct ConflictPlan {
     private static func trigger(_ place: Int, _ unique: ConstraintRules.Unique, replaces: Bool) -> Trigger {
         let (rule, table, number) = (unique.rule, quoted(unique.table.name), Int64(2 * place + (replaces ? 1 : 0)))
         let condition = rule.matches(rule.terms { "NEW.\(quoted($0.name))" })
-        let action =
-            replaces ? "DELETE FROM \(table) WHERE \(condition)" : "SELECT RAISE(IGNORE) FROM \(table) WHERE \(condition) LIMIT 1"
+        let rows = "FROM \(table) WHERE \(condition)"
+        let action = replaces ? "DELETE \(rows)" : "SELECT \(skippingValidRow(of: rule.table, named: table)) \(rows) LIMIT 1"
         return Trigger(
             number: number,
             definition: """
                 CREATE TEMP TRIGGER IF NOT EXISTS \(Table.reservedInfix)_conflict_\(number) BEFORE INSERT ON main.\(table)
                 WHEN \(CaptureContext.conflictFunction)(\(number)) BEGIN \(action); END
                 """)
+    }
+
+    /// NOT NULL and CHECK take precedence over a conflict, but SQLite tests them after the trigger. A row that violates one is therefore
+    /// not skipped, and SQLite rejects it.
+    private static func skippingValidRow(of table: DeclaredTable, named name: String) -> String {
+        let required = table.columns.filter { $0.isNotNull && $0.nullConflictAction == nil }
+        var violations: [String] = required.map { "NEW.\(quoted($0.name)) IS NULL" }
+        // A skipped row enters no index, so the checks that indexes imply do not apply.
+        var unindexed = table
+        unindexed.indexes = []
+        for constraint in unindexed.enforcedConstraints {
+            guard case .check(let check) = constraint.kind else { continue }
+            let inputs = table.dependencies(of: check.columns).compactMap(table.column(id:))
+            // SQLite has not yet replaced NULL with a default, or chosen a missing rowid.
+            var conditions: [String] = inputs.filter { $0.nullConflictAction != nil }.map { "NEW.\(quoted($0.name)) IS NOT NULL" }
+            if table.isRowidAlias, let key = inputs.first(where: { table.primaryKey.containsBytewise($0.id) }) {
+                conditions.append("NEW.\(quoted(key.name)) <> -1")
+            }
+            // NEW has no affinities. A compound subquery has the value of its first row and the affinity of its last SELECT.
+            let cells = inputs.map { input -> String in
+                let (column, collation) = (quoted(input.name), UniqueRule.collating(input.collation))
+                return ", (SELECT NEW.\(column) UNION ALL SELECT \(column) FROM \(name))\(collation) AS \(column)"
+            }
+            conditions.append("(SELECT NOT (\(table.sql(of: check))) FROM (SELECT 0\(cells.joined())) AS \(name))")
+            violations.append(conditions.joined(separator: " AND "))
+        }
+        let branches = violations.map { "WHEN \($0) THEN NULL " }.joined()
+        return violations.isEmpty ? "RAISE(IGNORE)" : "CASE \(branches)ELSE RAISE(IGNORE) END"
     }
 
     /// Rewrites DO UPDATE on a local constraint into DO UPDATE on the primary key.
@@ -163,7 +191,20 @@ extension ConflictText.Upsert {
         let named = numbers.filter { names(rules.uniques[$0].rule) }
         let partial = named.filter { rules.uniques[$0].rule.index.predicate != nil }
         let repeated = partial.filter { repeatsPredicate(of: rules.uniques[$0].rule) }
-        return named.filter { !partial.contains($0) } + (repeated.isEmpty ? partial : repeated)
+        return preferringVerbatim(named.filter { !partial.contains($0) }, rules)
+            + (repeated.isEmpty ? partial : preferringVerbatim(repeated, rules))
+    }
+
+    /// Words ignore parentheses, so they cannot tell `(a OR b) AND c` from `a OR (b AND c)`.
+    private func preferringVerbatim(_ numbers: [Int], _ rules: ConstraintRules) -> [Int] {
+        guard numbers.count > 1 else { return numbers }
+        let verbatim = numbers.filter { number in
+            let rule = rules.uniques[number].rule
+            var expressions = rule.index.terms.filter { $0.column == nil }.map(\.expression)
+            if let predicate = rule.index.predicate { expressions.append(predicate) }
+            return expressions.allSatisfy { targetText.containsBytes(of: rule.table.sql(of: $0)) }
+        }
+        return verbatim.isEmpty ? numbers : verbatim
     }
 
     fileprivate func repeatsPredicate(of rule: UniqueRule) -> Bool {
@@ -173,6 +214,22 @@ extension ConflictText.Upsert {
     /// Whether the target names the terms of the rule, in any order.
     private func names(_ rule: UniqueRule) -> Bool {
         let terms = rule.index.terms.map { ConflictText.words(of: rule.table.sql(of: $0.expression)) }
-        return distinctTerms == Set(terms.map { Bytewise($0) }) && (rule.index.predicate == nil || targetCondition != nil)
+        let written = zip(rule.index.terms, terms).map { Self.writtenWords(of: $0.expression, in: rule.table) ?? $1 }
+        let isNamed = [terms, written].contains { form in distinctTerms == Set(form.map { Bytewise($0) }) }
+        return isNamed && (rule.index.predicate == nil || targetCondition != nil)
+    }
+
+    /// For a call of `ExpressionFunctions`, the words of the expression in its definition, such as `lower(email)`.
+    private static func writtenWords(of call: DeclaredExpression, in table: DeclaredTable) -> [String]? {
+        guard call.usesExpressionFunctions else { return nil }
+        let text = Array(table.sql(of: call).utf8)
+        guard let literal = SQLScanner.tokens(of: text).first(where: { $0.kind == .string }) else { return nil }
+        let expression = String(SQLScanner(text).name(of: literal).drop(while: { $0 != ":" }).dropFirst())
+        let names: [String] = call.columns.compactMap { table.column(id: $0)?.name }
+        // The port adds this cast to constants and to columns of type varchar.
+        let parts: [Substring] = expression.split(separator: "::text")
+        return ConflictText.words(of: parts.joined()).map { word -> String in
+            names.indices.first { word == "c\($0 + 1)" }.map { folded(names[$0]) } ?? word
+        }
     }
 }

@@ -12,6 +12,8 @@ struct ConflictText {
         var target: [[String]] = []
         /// The words after the WHERE of the target.
         var targetCondition: [String]?
+        /// The target and its condition as written.
+        var targetText = ""
         var updates: Bool
         /// The offset behind the WHERE of DO UPDATE.
         var condition: Int?
@@ -88,6 +90,7 @@ struct ConflictText {
                 targetRange: tokens[start + 2].range.lowerBound..<tokens[action].range.lowerBound, updates: word(action + 1) == "UPDATE")
             if action > start + 2, let close = own.first(where: { isSymbol($0, ")") }), close < action {
                 upsert.target = items(in: (start + 3)..<close)
+                upsert.targetText = String(decoding: text[upsert.targetRange], as: UTF8.self)
                 if close + 1 < action { upsert.targetCondition = Self.words(Array(tokens[(close + 2)..<action]), scanner) }
             }
             upsert.condition = own.first { $0 > action && word($0) == "WHERE" }.map { tokens[$0].range.upperBound }

@@ -21,7 +21,10 @@ extension SessionSequences {
     /// TRUNCATE ... RESTART IDENTITY.
     package func restartIdentities(of tables: [String], in catalog: SchemaCatalog) throws {
         for sequence in catalog.sequences where sequence.owner.map({ tables.containsBytewise($0.table) }) ?? false {
-            try changes.withLock { try $0.add(PendingCounter(sequence)) }
+            // The table is empty now. A later probe could find rows that were inserted with their own keys.
+            var counter = PendingCounter(sequence)
+            counter.needsProbe = false
+            try changes.withLock { try $0.add(counter) }
         }
     }
 

@@ -33,6 +33,13 @@ import Testing
         for _ in 0..<2 { #expect(stored(calls: 150, operands: 1) == "done") }
     }
 
+    @Test("function meter: a pattern costs the same whether or not it is cached")
+    func cachedPattern() throws {
+        let match = try FunctionLibrary.standard.resolve(function: "regexp_match", [.text, .text])
+        let arguments: [Value] = [.text("b"), .text(String(repeating: "a", count: 2_000))]
+        for _ in 0..<2 { #expect(try FunctionMeter.scope(limits: .init(bytes: 5_000)) { try match.call(arguments, context) } == .null) }
+    }
+
     @Test("function meter: a stored value is not blamed for a limit")
     func loading() throws {
         let column = StoredType(declared: "JSON TEXT", annotated: try type("text[]"))

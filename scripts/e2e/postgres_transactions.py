@@ -90,6 +90,7 @@ def test_statements_behind_ddl(workspace: Workspace) -> None:
         (numeric, "P : delete from h returning v | B :: | E : | S", "ERROR:0A000", "count(*)", "2"),
         ("alter s type int using s::int", "Q insert into h values (3, 3, 'n/a')", "ERROR:22P02", "count(*)", "2"),
         (added, "Q insert into h (id) values (3) returning *", "at:1184", "count(at)", "3"),
+        (added, "P : insert into h values (3, 3, 'c') returning * | B :: | E : | S", "(3,3,c) [INSERT 0 1]", "count(at)", "3"),
         (added, "Q copy h (id) from stdin | d 3<LF> | c", "[COPY 1]", "count(at)", "3"),
         ("add w int", "Q alter table h add if not exists w text", "NOTICE:42701", "count(w + 1)", "0"),
     ]
@@ -101,6 +102,39 @@ def test_statements_behind_ddl(workspace: Workspace) -> None:
         rows(first, "commit")
         check(wanted in (answer := pending(second)), f"`{messages}` behind `{change}`: {answer}")
         check_equal(rows(first, f"select {query} from h"), result, f"the table after `{messages}`")
+
+
+def test_queries_beside_ddl(workspace: Workspace) -> None:
+    """A query that starts while DDL commits neither fails nor applies its old translation to converted values."""
+    server, _ = start(workspace, "ash", [])
+    first, *readers = sessions(server, 4)
+    query = "select * from h{table} where v < 5 and id <> {number}"
+
+    def read(connection: Connection, sql: str, table: int, done: threading.Event) -> None:
+        # Each text is new, so it has to be planned.
+        for number in itertools.takewhile(lambda _: not done.is_set(), itertools.count(2)):
+            check_equal(rows(connection, sql.format(table=table, number=number)), "", sql)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        for table in range(20):
+            rows(first, f"create table h{table} (id int primary key, v int); insert into h{table} values (1, 10)")
+            done, queries = threading.Event(), (query, query, f"{REPEATABLE}; {query}; commit")
+            reads = [pool.submit(read, *reader, table, done) for reader in zip(readers, queries, strict=True)]
+            try:
+                rows(first, f"alter table h{table} {'alter v type numeric' if table % 4 else 'add w int'}")
+            finally:
+                done.set()
+            for future in reads:
+                future.result()
+
+
+def test_encoded_result_is_bounded(workspace: Workspace) -> None:
+    """The text of a write's result counts towards the sessions' memory. Each level of a nested row doubles its quotes."""
+    (connection,) = sessions(Server(workspace, "ash", pg="[perf]\nmemory_mb = 16").start(), 1)
+    connection.socket.settimeout(2 * PATIENCE)
+    insert = f"insert into rows (id) select generate_series(1, COUNT) returning {'row(' * 15}id{')' * 15}"
+    fails(connection, insert.replace("COUNT", "600"), "53200")
+    check(converse(connection, insert.replace("COUNT", "20")).endswith("[INSERT 0 20] Ready:I"), "the failed write has left nothing")
 
 
 def test_error_means_no_change(workspace: Workspace) -> None:
@@ -151,6 +185,21 @@ def test_restarts_are_transactional(workspace: Workspace) -> None:
     rows(first, f"{restart} 5000; {add}")
     server.kill()
     check_equal(rows(sessions(server.start(), 1)[0], add), "5005", "the key after a crash")
+
+
+def test_restart_locks_its_sequence(workspace: Workspace) -> None:
+    """Other sessions' nextval and setval wait for an open restart, so no value is handed out twice."""
+    first, second = sessions(start(workspace, "ash", [])[0], 2)
+    take = "select nextval('s')"
+    rows(first, "create sequence s; create sequence other")
+    for end, wanted in [("commit", 2), ("rollback", 3), ("rollback to p", 4)]:
+        check_equal(rows(first, f"begin; savepoint p; alter sequence s restart; {take}"), "1", "the restarted sequence")
+        for sql in (take, "select setval('s', 9)"):
+            fails(second, f"set local lock_timeout = 20; {sql}", "55P03")
+        rows(second, "select nextval('other')")
+        second.send(request(f"Q {take}"))
+        rows(first, end)
+        check(f"({wanted})" in (answer := pending(second)), f"the value after `{end}`: {answer}")
 
 
 def test_lost_counter_and_restricted_token(workspace: Workspace) -> None:

@@ -72,18 +72,27 @@ extension PostgresSession {
         if plan.locksRows || transaction.isRepeatable, !transaction.holdsWriter, try !isWholeTransaction() {
             if plan.locksRows { try takeWriter() } else { try isolate(plan) }
         }
+        guard let handle = transaction.handle else { return try readCommitted(statement, plan) }
         guard plan.revision == schemaRevision else { throw StoreError.outdatedPlan }
-        guard transaction.holdsWriter else {
-            let rows = stream(statement, binding: plan.binding, in: transaction.handle)
-            // A column may have been converted while the query waited for a reader.
-            if transaction.handle == nil, !plan.isVolatile, plan.migrations != sql.migrations { throw StoreError.outdatedPlan }
-            return rows
-        }
+        guard transaction.holdsWriter else { return stream(statement, binding: plan.binding, in: handle) }
         do {
             return ResultRows(try runInLease([statement], binding: plan.binding).last?.rows?.rows ?? [])
         } catch {
             return ResultRows([], failure: error)
         }
+    }
+
+    /// Nothing keeps the schema from changing while such a query starts, so its plan is checked again once it has its first rows.
+    private func readCommitted(_ statement: Statement, _ plan: StatementPlan) throws -> ResultRows {
+        if scopeRevision != plan.revision { currentScope() }
+        guard let planned = planner.scope?.schema, planned.revision == plan.revision else { throw StoreError.outdatedPlan }
+        func isValid(at revision: UInt64) -> Bool { revision == plan.revision || plan.canRead(schema, plannedFor: planned) }
+        guard isValid(at: schemaRevision) else { throw StoreError.outdatedPlan }
+        let rows = stream(statement, binding: plan.binding, in: nil)
+        if isValid(at: try sql.awaitSchemaRevision()) { return rows }
+        // Only the client can decide to repeat the effects of a volatile function.
+        if plan.isVolatile { throw PostgresError(StoreError.outdatedPlan) }
+        throw StoreError.outdatedPlan
     }
 
     /// Starts a query on a reader, or in a snapshot.
@@ -135,8 +144,9 @@ extension PostgresSession {
         }
         let (convert, isLatin1) = (conversion(from: plan.storedTypes), output.isLatin1)
         let encoder = formats.map { formats in
-            ResultEncoder { [self] row in
-                try zip(convert?(row) ?? row, columns.indices).map { value, index in
+            ResultEncoder(memory: shared.memory) { [self] row in
+                try context.checkInterrupt()
+                return try zip(convert?(row) ?? row, columns.indices).map { value, index in
                     try encode(value, as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1).map(Value.blob)
                         ?? .null
                 }
@@ -148,8 +158,8 @@ extension PostgresSession {
         } catch {
             throw encoder?.failure ?? error
         }
-        let rows = ResultRows(encoder?.rows ?? returned)
-        if encoder?.rows == nil { rows.convert = convert } else { rows.isEncoded = true }
+        let rows = encoder?.rows ?? ResultRows(returned)
+        if !rows.isEncoded { rows.convert = convert }
         // A SELECT with a write in its WITH clause changes nothing itself, and reports the rows that it returns.
         return StatementOutcome(tag: plan.tag, rows: rows, changes: returned.count)
     }

@@ -160,11 +160,11 @@ extension PostgresSession {
     }
 
     /// Blocks the thread that runs the statement until `attempt` returns nil. Otherwise it returns the time of its next call.
-    fileprivate func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
+    func wait(isWoken: () -> Bool = { false }, attempt: () throws -> Instant?) throws {
         defer { shared.waitingStatements.subtract(1, ordering: .relaxed) }
         guard shared.waitingStatements.add(1, ordering: .relaxed).newValue <= PostgresLimits.waitingStatements else {
             throw PostgresError(
-                "53400", "\(PostgresLimits.waitingStatements) statements are already sleeping or waiting for advisory locks")
+                "53400", "\(PostgresLimits.waitingStatements) statements are already sleeping or waiting for locks")
         }
         // The client has asked for this wait, and the lock's holder may be waiting for the writer.
         let lease = writerWait == nil ? connection.lease : nil
@@ -188,7 +188,8 @@ extension PostgresSession {
 
     func rows(ofView name: String) -> [CatalogRow] {
         switch name {
-        case "pg_settings": return SessionVariable.all.map(row(of:))
+        case "pg_settings":
+            return SessionVariable.all.map { $0.row(value: setting($0.name) ?? "", isSet: variables.isSet($0.name.lowercased())) }
         case "pg_stat_activity":
             return shared.allSessions.filter(control.controls).map { other in
                 let application = other === control ? setting("application_name") : nil
@@ -214,12 +215,14 @@ extension PostgresSession {
         default: return []
         }
     }
+}
 
-    private func row(of variable: SessionVariable) -> CatalogRow {
-        let value = setting(variable.name) ?? ""
-        let isTime = variable.kind == .milliseconds
+extension SessionVariable {
+    /// Its row of `pg_settings`.
+    fileprivate func row(value: String, isSet: Bool) -> CatalogRow {
+        let isTime = kind == .milliseconds
         let type: String =
-            switch variable.kind {
+            switch kind {
             case .bool: "bool"
             case .integer, .milliseconds: "integer"
             case .text, .names: "string"
@@ -227,9 +230,9 @@ extension PostgresSession {
             }
         let shown: String = isTime ? String(SessionVariable.milliseconds(value) ?? 0) : value
         return [
-            "name": .text(variable.name), "setting": .text(shown), "unit": isTime ? .text("ms") : .null, "vartype": .text(type),
-            "context": .text(variable.access == .constant ? "internal" : "user"), "boot_val": .text(variable.defaultValue),
-            "source": .text(variables.isSet(variable.name.lowercased()) ? "session" : "default"), "pending_restart": .boolean(false),
+            "name": .text(name), "setting": .text(shown), "unit": isTime ? .text("ms") : .null, "vartype": .text(type),
+            "context": .text(access == .constant ? "internal" : "user"), "boot_val": .text(defaultValue),
+            "source": .text(isSet ? "session" : "default"), "pending_restart": .boolean(false),
         ]
     }
 }

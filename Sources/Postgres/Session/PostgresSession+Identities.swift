@@ -1,6 +1,7 @@
 import Glibc
 import PatinaAccess
 import PatinaCore
+import PatinaIO
 import PatinaPostgresCatalog
 import PatinaPostgresTypes
 import PatinaStore
@@ -13,6 +14,20 @@ extension PostgresSession {
         while shared.identities.delays(statementsOf: currentScope().catalog), !transaction.holdsWriter, control.interruption == nil {
             usleep(2_000)
         }
+    }
+
+    /// The commit of a restart replaces the counter, so it would repeat a `nextval` and undo a `setval` that did not wait for it.
+    func awaitRestart(ofSequence key: String) throws {
+        guard shared.sequenceLocks.isLocked(key, against: sequences) else { return }
+        let deadline = Instant.now + (variables.effective.lockTimeout ?? PostgresLimits.transactionWait)
+        try wait(attempt: {
+            guard shared.sequenceLocks.isLocked(key, against: sequences) else { return nil }
+            guard Instant.now < deadline else {
+                throw PostgresError(
+                    "55P03", "canceling statement due to lock timeout", detail: "An open transaction has restarted the sequence.")
+            }
+            return Instant.now + .milliseconds(10)
+        })
     }
 
     /// Finds the highest values of identity columns whose counters are unknown. All clients share the counters, so no rights apply.

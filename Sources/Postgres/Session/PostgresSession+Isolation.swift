@@ -40,6 +40,7 @@ extension PostgresSession {
             throw error
         }
         (transaction.holdsWriter, connection.lease) = (true, transaction.handle)
+        if let lease = transaction.handle { shared.sequenceLocks.noteLease(lease, of: sequences) }
         for index in savepoints { transaction.savepoints[index].isInLease = true }
         if portals.values.contains(where: { $0.outcome?.rows?.isStreaming == true }) {
             transaction.earlierSnapshot = snapshot

@@ -46,7 +46,7 @@ extension PostgresSession {
     /// The names that the client may use now. It also makes them known to the functions of the catalogue.
     @discardableResult
     func currentScope() -> CatalogScope {
-        if let scope = planner.scope, scope.revision == schemaRevision { return scope.names }
+        if let scope = planner.scope, scope.schema.revision == schemaRevision { return scope.names }
         let (schema, rights, isReadOnly) = (schema, control.principal.rights, endpoint.isReadOnly)
         var session = CatalogSession(user: control.request.user, database: control.request.database)
         session.searchPath = variables.effective.searchPath
@@ -54,19 +54,20 @@ extension PostgresSession {
         session.mayRead = { rights?.mayRead($0) ?? true }
         session.mayChangeSchema = mayChangeSchema
         session.sequences = sequences
+        session.awaitSequence = { [weak self] in try self?.awaitRestart(ofSequence: $0) }
         session.sessionRows = { [weak self] in self?.rows(ofView: $0) ?? [] }
         session.allowsExpressionFunctions = schema.allowsExpressionFunctions
         session.checkExpression = { try StoredExpressions.check($0) }
         session.library = SessionFunctions.library
         let scope = CatalogScope(shared.catalog(of: schema, for: rights), session)
         scope.install(in: context)
-        planner.scope = (schema.revision, schema.migrations, scope)
+        planner.scope = (schema, scope)
         return scope
     }
 
     /// The revision of the schema from which `currentScope` was last made.
-    var scopeRevision: UInt64 { planner.scope?.revision ?? 0 }
-    var scopeMigrations: UInt64 { planner.scope?.migrations ?? 0 }
+    var scopeRevision: UInt64 { planner.scope?.schema.revision ?? 0 }
+    var scopeMigrations: UInt64 { planner.scope?.schema.migrations ?? 0 }
 
     var mayChangeSchema: Bool { !endpoint.isReadOnly && control.principal.rights?.changesSchema ?? true }
 
@@ -95,7 +96,12 @@ extension PostgresSession {
                 let isRejected =
                     (error as? StoreError).map { [.syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement].contains($0.code) } ?? true
                 guard isRejected, !text.writes, let query = text.catalogQuery else { throw error }
-                statement.plan = try plan(catalogQuery: query, declaredTypes: statement.declaredTypes)
+                do {
+                    statement.plan = try plan(catalogQuery: query, declaredTypes: statement.declaredTypes)
+                } catch let other as PostgresError where other.code == "42601" && error is StoreError {
+                    // The statement is not in PostgreSQL's dialect, so SQLite's error is the helpful one.
+                    throw error
+                }
             }
         case .empty, .definition: break
         }
@@ -109,6 +115,10 @@ extension PostgresSession {
             new.parameterTypes == old.parameterTypes
         else { throw StoreError.outdatedPlan }
         if let error = new.planningError { throw error }
+        // Bind has fixed the portal's columns, so it leaves out those that `*` has gained since.
+        if requestEnd == .ifSyncFollows, new.storedTypes == nil, let described = old.columns, let columns = new.columns {
+            new.columns = Array(columns.prefix(described.count))
+        }
         guard new.columns?.map(\.type) == old.columns?.map(\.type), new.columns?.map(\.name) === old.columns?.map(\.name) else {
             throw PostgresError.changedResultType
         }

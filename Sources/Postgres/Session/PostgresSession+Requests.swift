@@ -71,14 +71,15 @@ extension PostgresSession {
         let portal = Portal(statement, plan: plan, parameters: [], columns: try columns(of: statement, plan), formats: formats)
         // PostgreSQL describes the rows of a query before it runs, and those of anything else only after it has succeeded.
         let isQuery = plan.map { !$0.writes && !$0.locksRows && $0.columns == portal.columns } ?? false
+        let unsent = output.bytes.count
         if isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
         do {
             let outcome = try start(portal, formats: formats)
             if !isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
             return (portal, outcome)
         } catch let error as PostgresError where error == .changedResultType && attempt < PostgresLimits.planningAttempts {
-            // The columns may change as long as the client has not seen them.
-            guard !isQuery else { throw StoreError.outdatedPlan }
+            // Starting a query sends nothing, so the client has not seen its description.
+            if isQuery { output.bytes.removeSubrange(unsent...) }
             return try start(simple: statement, attempt: attempt + 1)
         }
     }

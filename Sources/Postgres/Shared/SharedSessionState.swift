@@ -21,6 +21,7 @@ final class SharedSessionState: Sendable {
     let logger: Logger
     let identities: IdentityAllocator
     let locks = AdvisoryLocks()
+    let sequenceLocks = SequenceLocks()
     let databaseNames = DatabaseNames()
     /// In microseconds since 1970.
     let startTime = wallClockMicroseconds()

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import PatinaPostgresCatalog
 import PatinaPostgresSQL
@@ -121,6 +122,17 @@ final class StatementPlan {
 
     /// Roughly the memory that the plan occupies.
     var memoryBytes: Int { 1_024 + sql.utf8.count + 400 * functionCount + 64 * (columns?.count ?? 0) + 8 * parameterTypes.count }
+
+    /// Whether a query's tables still have the columns for which it was planned.
+    func canRead(_ current: SessionSchema, plannedFor planned: SessionSchema) -> Bool {
+        let names = BytewiseSet(tables)
+        return planned.declared.tables.allSatisfy { old in
+            guard !old.isHidden, names.contains(folded(old.name)) else { return true }
+            guard let new = current.declared.tables.first(where: { !$0.isHidden && $0.name === old.name }) else { return false }
+            // A translated query lists its columns. In SQLite's dialect, `*` would include the new ones.
+            return storedTypes == nil ? new.columns.starts(with: old.columns) : new.columns == old.columns
+        }
+    }
 
     /// The name of what a read-only transaction refuses.
     var command: String {

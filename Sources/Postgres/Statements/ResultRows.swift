@@ -77,10 +77,15 @@ final class ResultRows {
     /// Converts the stored values of a statement in SQLite's dialect.
     var convert: (([Value]) throws -> [Value])?
     /// The rows belong to a write that has committed, so sending them must not fail. Each field is NULL, or a blob in the client's format.
-    var isEncoded = false
+    private(set) var isEncoded = false
 
     init(_ rows: [[Value]], failure: (any Error)? = nil, then query: Suspended? = nil) {
         (self.rows, self.failure, self.query) = (rows, failure, query)
+    }
+
+    convenience init(encoded rows: [[Value]], charge: SessionCharge) {
+        self.init(rows)
+        (self.charge, isEncoded) = (charge, true)
     }
 
     /// Rows that are produced one at a time.

@@ -1,3 +1,4 @@
+import PatinaAccess
 import PatinaCore
 import PatinaPostgresCatalog
 import PatinaPostgresTypes
@@ -11,7 +12,7 @@ struct SessionPlanner {
 
     /// Counts the changes of settings on which plans depend.
     private(set) var settingsEpoch = 0
-    var scope: (revision: UInt64, migrations: UInt64, names: CatalogScope)?
+    var scope: (schema: SessionSchema, names: CatalogScope)?
     private var texts: [Text: [ClientStatement]] = [:]
     private var textBytes = 0
 

@@ -205,6 +205,7 @@ extension FunctionLibrary {
                 throw PostgresError("42501", "permission denied for sequence \(sequence.name)")
             }
             guard let sequences = scope.session.sequences else { throw PostgresError.unsupported("a sequence in this session") }
+            if changes { try scope.session.awaitSequence(sequence.key) }
             return (sequences, sequence)
         }
         addCatalog("nextval(regclass) int8 volatile") { scope, call in

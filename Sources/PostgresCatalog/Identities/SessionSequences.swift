@@ -68,6 +68,9 @@ package final class SessionSequences: Sendable {
     /// The number of creations and restarts in the transaction so far.
     package var changeCount: Int { changes.withLock { $0.count } }
 
+    /// Whether the transaction has created or restarted the sequence with this key.
+    package func hasChanged(_ key: String) -> Bool { changes.withLock { $0[key] != nil } }
+
     package func discardChanges(after count: Int) { changes.withLock { $0.rollBack(to: count) } }
 
     func current(_ sequence: CatalogSequence) throws -> Int64 {

@@ -15,6 +15,8 @@ package struct CatalogSession: Sendable {
     /// Throws if those functions cannot compile an encoded `ExpressionDefinition`.
     package var checkExpression: @Sendable (String) throws -> Void = { _ in }
     package var sequences: SessionSequences?
+    /// Takes the key of a sequence, and blocks while another session's open transaction has restarted it.
+    package var awaitSequence: @Sendable (String) throws -> Void = { _ in }
     /// Supplies the rows of `pg_settings`, `pg_stat_activity`, `pg_stat_ssl` and `pg_locks`, by the name of the view.
     package var sessionRows: @Sendable (String) -> [CatalogRow] = { _ in [] }
     /// The functions, if the session has added some to `FunctionLibrary.withCatalog`.

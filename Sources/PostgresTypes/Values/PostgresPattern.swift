@@ -34,7 +34,8 @@ struct PostgresPattern {
 
     init(_ source: [UInt8], flags: String) throws {
         guard source.count <= PostgresValueLimits.patternInstructions else { throw Self.invalid("regular expression is too complex") }
-        (self.source, self.flags, pattern) = (source, flags, try source.scalarArray())
+        // Patterns are cached, so a charge here would make the limit of a stored expression depend on earlier rows.
+        (self.source, self.flags, pattern) = (source, flags, [Unicode.Scalar](source.scalars))
         var options = flags
         if source.starts(with: "(?".utf8), source.count > 2, source[2].isLetter, let end = pattern.firstIndex(of: ")") {
             options += [UInt8](scalars: pattern[2..<end]).string

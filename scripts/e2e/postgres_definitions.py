@@ -90,6 +90,17 @@ def test_tables_in_sqlites_dialect_restore(workspace: Workspace) -> None:
             check_equal(error_code(target, "UPDATE things SET doc = '{'"), "22P02", "the check of the document")
 
 
+def test_sqlites_meaning_is_not_lost(workspace: Workspace) -> None:
+    """Expressions that PostgreSQL reads differently are dumped as values, and the placeholders of a dump never enter the schema."""
+    (agent, port), (_, empty) = start(workspace, "source", []), start(workspace, "target", [])
+    agent.client().execute(
+        """CREATE TABLE t (id INTEGER PRIMARY KEY, s TEXT, r REAL, salt TEXT DEFAULT (hex(randomblob(2))), tail TEXT AS (substr(s, -2)),
+            head TEXT AS (substr(s, 1, 2)), whole INT AS (CAST(r AS INTEGER)), inverse INT AS (10 / id), half INT AS (id / 2))""")
+    execute(port, "INSERT INTO t VALUES (0, 'abcd', 1.7)")
+    check_equal(copy(workspace, port, empty).count("GENERATED"), 2, "the number of generated columns")
+    check_equal(error_code(port, "SET search_path = ''; ALTER TABLE public.t ALTER salt TYPE varchar"), "0A000", "the type change")
+
+
 def test_unbound_views(workspace: Workspace) -> None:
     """A view in the form of release 0.5.0 is bound before its table changes. One that cannot be bound prevents the change."""
     agent, port = start(workspace, "node", [])
@@ -97,6 +108,8 @@ def test_unbound_views(workspace: Workspace) -> None:
     annotations = "ANNOTATE 'pg.kind' 'view' ANNOTATE 'pg.query' 'SELECT t.*, id * 10 FROM public.t' ANNOTATE 'pg.list' '\"t\"'"
     agent.client().execute(f"CREATE TABLE pg_view_v (id BIGINT, total BIGINT) {annotations}")
     check_equal(execute(port, "TABLE v; ALTER TABLE t ADD secret int DEFAULT 4; TABLE v"), [["2", "20"]] * 2, "the view")
+    execute(port, "CREATE VIEW documents AS SELECT to_jsonb(whole) FROM t whole")
+    check_equal(error_code(port, "ALTER TABLE t ADD whole int"), "0A000", "a column with the name of the row")
     check_equal(execute(port, "CREATE VIEW fields AS SELECT (t).* FROM t; TABLE fields"), [["2", "4"]], "a view by position")
     check_equal(error_code(port, "ALTER TABLE t ADD more int"), "0A000", "a new column")
 
@@ -108,7 +121,16 @@ def test_choice_of_stored_text(workspace: Workspace) -> None:
     check("patina_expression" not in agent.cli("schema", "show").stdout, "the checks are plain SQLite")
     for condition in ("at < now()", "a < random()", "at::date > '2020-01-01'", "at AT TIME ZONE 'Asia/Tokyo' > '2020-01-01'", "s = user"):
         check_equal(error_code(port, f"ALTER TABLE t ADD CHECK ({condition})"), "0A000", condition)
-    execute(port, "CREATE INDEX folded ON t (lower(s))")
+    execute(port, "CREATE TYPE mood AS ENUM ('ok')")
+    check_equal(error_code(port, "ALTER TABLE t ADD CHECK (s::mood = 'ok')"), "0A000", "a cast to an enumeration")
+    huge = ",".join(["1e16000"] * 20)
+    check_equal(error_code(port, f"ALTER TABLE t ADD CHECK (n + 1 < ALL ('{{{huge}}}'))"), "0A000", "long constants")
+    direct = f"SELECT patina_expression_or_null('numeric -> key: c1 < ALL (''{{{huge}}}'')', 1) IS NULL"
+    check_equal(agent.psql(direct, "options=--patina.dialect=sqlite"), "1", "whether a client's own call is limited")
+    execute(port, "CREATE TABLE days (at timestamp); CREATE UNIQUE INDEX ON days (date(at))")
+    duplicate = agent.psql("INSERT INTO days VALUES ('2020-01-01'), ('2020-01-01')", expect=1)
+    check("Key (date(at))=(2020-01-01) already" in duplicate, duplicate)
+    execute(port, "CREATE INDEX folded ON t (lower(s)); ALTER TABLE t ALTER s TYPE varchar")
     plan = execute(port, "EXPLAIN SELECT a FROM t WHERE lower(s) = 'a'")
     check("folded" in str(plan), f"the plan is {plan}")
     copies = ", ".join(["repeat(s, a)"] * 12)
@@ -148,3 +170,45 @@ def test_failing_expressions_do_not_stop_merges(workspace: Workspace) -> None:
     third.start()
     execute(other, "UPDATE t SET b = 2 WHERE id = 1; DELETE FROM t WHERE id = 2")
     wait_until(lambda: all(has(place, [["1", "100000", "2", "200000"]]) for place in (port, last)), 60, "the repair replicates")
+
+
+def test_definitions_concurrent_with_a_type_change(workspace: Workspace) -> None:
+    """Definitions that were translated for a column's old type are refused until they are dropped. The other columns stay readable."""
+    first, port = start(workspace, "first", [])
+    execute(port, "CREATE TABLE t (id int PRIMARY KEY, v int); INSERT INTO t VALUES (1, 10)")
+    second, other = start(workspace, "second", [first])
+
+    def await_code(place: int, sql: str, code: str | None = None) -> None:
+        wait_until(lambda: error_code(place, sql) == code, 60, f"{sql} gives {code or 'no error'}")
+
+    await_code(other, "SELECT 1 / count(*) FROM t")
+    second.terminate(60)
+    await_code(port, "ALTER TABLE t ALTER v TYPE numeric USING v + 0.5")
+    first.terminate(60)
+    second.start()
+    await_code(
+        other,
+        """ALTER TABLE t ADD CONSTRAINT large CHECK (v > 5), ADD is_large bool GENERATED ALWAYS AS (v > 5) STORED;
+        CREATE UNIQUE INDEX one ON t (v) WHERE v > 5; CREATE VIEW seen AS SELECT v FROM t""")
+    first.start()
+    for place in (port, other):
+        for sql in ("SELECT is_large FROM t", "TABLE seen", "UPDATE t SET v = 20 WHERE id = 0"):
+            await_code(place, sql, "0A000")
+        check_equal(execute(place, "SELECT v FROM t"), [["10.5"]], "the converted value")
+    drops = ["ALTER TABLE t DROP is_large", "DROP INDEX one", "ALTER TABLE t DROP CONSTRAINT large"]
+    for kept in drops:
+        await_code(port, "; ".join(["BEGIN", *(sql for sql in drops if sql != kept), "INSERT INTO t VALUES (2, 20)"]), "0A000")
+    await_code(port, "; ".join([*drops, "ALTER TABLE t ADD CHECK (v > 5)"]))
+    check_equal([error_code(port, f"INSERT INTO t VALUES (2, {value})") for value in (4, 20)], ["23514", None], "the new check")
+
+
+def test_http_upsert_names_an_expression(workspace: Workspace) -> None:
+    """A conflict target in SQLite's dialect selects a unique index that calls the port's functions."""
+    agent, port = start(workspace, "node", [])
+    execute(port, "CREATE TABLE t (id int PRIMARY KEY, old varchar(20), n int); CREATE UNIQUE INDEX ON t (lower(old))")
+    execute(port, "INSERT INTO t VALUES (1, 'é', 0); ALTER TABLE t RENAME old TO name")
+    upsert = "INSERT INTO t VALUES (2, 'É', 5) ON CONFLICT ({}) DO {}"
+    for action in ("NOTHING", "UPDATE SET n = excluded.n"):
+        agent.client().execute(upsert.format("lower(name)", action))
+    check_equal(execute(port, "TABLE t"), [["1", "é", "5"]], "the rows")
+    check(agent.client().transact([upsert.format("upper(name)", "NOTHING")]).status != 200, "another expression selects no index")

@@ -9,6 +9,7 @@ from support import Workspace, check, check_equal, wait_until
 
 FOLDING = "CREATE TABLE {} (id int PRIMARY KEY, s text, k text GENERATED ALWAYS AS (lower(s)) STORED)"
 PATTERN = "CREATE TABLE matched (s text CHECK (s ~ 'a'))"
+LABELS = "CREATE TYPE mood AS ENUM ('sad', 'happy'); CREATE TABLE moods (m mood)"
 
 
 def stored_expressions_in_rolling_upgrade(workspace: Workspace, old: pathlib.Path, new: pathlib.Path) -> None:
@@ -42,11 +43,12 @@ def stored_expressions_in_rolling_upgrade(workspace: Workspace, old: pathlib.Pat
     succeed(second, "CREATE VIEW bound AS TABLE early")
     receive(first, "bound", "Éa")
     check_equal(error_code(second.port, PATTERN), "0A000", "a pattern beside an old host")
+    check_equal(error_code(second.port, LABELS), "0A000", "an enumeration beside an old host")
     direct = second.client().transact(["CREATE INDEX direct ON early (patina_expression_or_null('text -> key: lower(c1)', s))"])
     check(direct.status == 503, f"the same over HTTP: {direct.text}")
 
     upgrade(first)
-    for sql in (PATTERN, FOLDING.format("late"), "INSERT INTO late VALUES (1, 'ÉA')"):
+    for sql in (PATTERN, LABELS, FOLDING.format("late"), "INSERT INTO late VALUES (1, 'ÉA')"):
         succeed(second, sql)
     receive(first, "late", "éa")
     receive(first, "early", "Éa")

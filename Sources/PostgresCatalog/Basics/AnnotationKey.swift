@@ -17,6 +17,8 @@ enum AnnotationKey: String {
     case expression = "pg.expression"
     /// The names that the columns of an expression or an index had at its creation, in the order of their first use in the SQLite text.
     case columns = "pg.columns"
+    /// The SQLite types that those columns had.
+    case columnTypes = "pg.column_types"
     /// `a` (ALWAYS), `d` (BY DEFAULT) or `s` (serial).
     case identity = "pg.identity"
     case sequence = "pg.sequence"

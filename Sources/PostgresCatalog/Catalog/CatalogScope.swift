@@ -55,6 +55,9 @@ package final class CatalogScope: RelationScope, Sendable {
     /// pg_dump and the scripts that it writes clear the search path. They need definitions that PostgreSQL accepts.
     package var isDumping: Bool { session.searchPath.allSatisfy(\.isEmpty) }
 
+    /// A scope that prints definitions as they are, even if the session looks like that of a dump.
+    var withoutPlaceholders: CatalogScope { isDumping ? searching(["public"]) : self }
+
     func isOnPath(_ schema: String) -> Bool { schema == "pg_catalog" || session.searchPath.contains(schema) }
 
     /// The name as SQL text, with its schema if the search path would not find it.
@@ -70,7 +73,9 @@ package final class CatalogScope: RelationScope, Sendable {
                 columns: columns)
         }
         var relation = Relation(oid: table.oid, schema: "public", name: table.name, source: .table, columns: table.columns.map(Self.column))
+        relation.writeRefusal = { table.writeRefusal }
         for (place, column) in relation.columns.enumerated() {
+            relation.columns[place].readRefusal = table.readRefusal(of: table.columns[place].declared)
             relation.columns[place].isIndexed = table.indexes.contains { $0.terms.contains { $0.column == column.number } }
         }
         for index in table.indexes where index.isUnique {

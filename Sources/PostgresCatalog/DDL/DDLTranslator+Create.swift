@@ -95,7 +95,7 @@ extension DDLTranslator {
         let predicate = try node.node("whereClause").map { try stored($0, of: table, as: .bool) }
         if predicate != nil || terms.contains(where: { $0.first == "(" }) {
             let names = columns(usedBy: terms + [predicate?.sqlite ?? ""], of: table)
-            annotations += AnnotationKey.expression.clause(predicate?.postgres) + AnnotationKey.columns.clause(AnnotationKey.encode(names))
+            annotations += AnnotationKey.expression.clause(predicate?.postgres) + table.annotations(ofInputs: names).clauses
         }
         annotations += AnnotationKey.keyCount.clause(included.isEmpty ? nil : String(keys.count)) + optionsClause(node.nodes("options"))
         annotations += AnnotationKey.method.clause(method == "btree" ? nil : method)
@@ -186,7 +186,7 @@ extension DDLTranslator {
             plan.run("DROP TABLE \(quoted(old.declared.name))")
             comment = old.comment
             for column in old.columns { columns[column.number - 1].annotate(.comment, column.declared.annotations[.comment]) }
-            if columns.count > kept.count { try bindViews(reading: old) }
+            if columns.count > kept.count { try bindViews(reading: old, gaining: columns.dropFirst(kept.count).map(\.declared.name)) }
         } else {
             _ = try reserve(name)
         }

@@ -14,6 +14,14 @@ extension DDLTranslator {
     func columnType(_ node: ParseNode) throws -> PostgresType {
         let type = try PostgresType(typeName: node, context)
         guard (try? StoredType.declaration(of: type)) != nil else { throw node.unsupported("a column of type \(type)") }
+        // The releases without these functions compare labels as texts. An existing column shows that all hosts were once upgraded.
+        if type.enumeration != nil, !scope.session.allowsExpressionFunctions,
+            !catalog.tables.contains(where: { $0.columns.contains { $0.type.enumeration != nil } })
+        {
+            throw PostgresError(
+                "0A000", "not every host is known to support columns of an enumeration",
+                hint: "Upgrade and start all hosts, or remove those that are gone.")
+        }
         return type
     }
 
@@ -155,7 +163,8 @@ extension DDLTranslator {
         let expression = try stored(generation, of: table, as: self.column(column.declared.name, of: table).type)
         var column = column
         column.annotate(.expression, expression.postgres)
-        column.annotate(.columns, AnnotationKey.encode(columns(usedBy: [expression.sqlite], of: table)))
+        let inputs = columns(usedBy: [expression.sqlite], of: table)
+        for each in table.annotations(ofInputs: inputs) { column.declared.annotations[key: each.key] = each.value }
         return column.sql(generated: expression.sqlite)
     }
 
@@ -173,7 +182,7 @@ extension DDLTranslator {
         case "CONSTR_CHECK":
             let check = try stored(node.child("raw_expr"), of: table, as: .bool, isCheck: true)
             names = self.columns(usedBy: [check.sqlite], of: table)
-            let annotations = AnnotationKey.expression.clause(check.postgres) + AnnotationKey.columns.clause(AnnotationKey.encode(names))
+            let annotations = AnnotationKey.expression.clause(check.postgres) + table.annotations(ofInputs: names).clauses
             (text, label, names, ids) = ("CHECK (\(check.sqlite))" + annotations, "check", names.count == 1 ? names : [], [])
         case "CONSTR_PRIMARY", "CONSTR_UNIQUE":
             try node.allow("contype", "conname", "keys", "options", "indexspace", "deferrable", "initdeferred")

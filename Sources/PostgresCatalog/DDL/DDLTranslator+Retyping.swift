@@ -51,6 +51,11 @@ extension DDLTranslator {
         for change in changes {
             let (column, definition) = (try column(change.string("name") ?? "", of: table), try change.child("def"))
             let (id, type) = (column.declared.id, try columnType(definition.child("typeName")))
+            guard column.declared.generated == nil || !definition.has("raw_default") else {
+                throw PostgresError(
+                    "42611", "cannot specify USING when altering type of generated column",
+                    detail: "Column \"\(column.name)\" is a generated column.")
+            }
             let inputs = definition.subtree.compactMap { $0.strings("fields").last }
             guard earlier.isDisjoint(with: inputs + [column.name]) else {
                 throw definition.unsupported("converting a column whose type the same statement has already changed")
@@ -71,6 +76,18 @@ extension DDLTranslator {
             if type != column.type { try checkWidening(ofGenerated: column, in: table) }
         }
         return (converted, widened)
+    }
+
+    /// The column's default in PostgreSQL's dialect.
+    func defaultToConvert(of column: CatalogColumn, in table: CatalogTable) throws -> String? {
+        let definitions = DefinitionText(scope: scope.withoutPlaceholders, context: context)
+        guard let text = definitions.columnDefault(column, of: table) else { return nil }
+        let printer = printer()
+        guard column.recordedDefault != nil || (try? printer.text(ParseTree.expression(text))) != nil else {
+            throw PostgresError.unsupported(
+                "changing the type of a column with the SQLite default \(text)", hint: "Drop the default first.")
+        }
+        return text
     }
 
     /// A generation expression never changes, so it would go on enforcing the limits of the column's old type.
@@ -94,10 +111,11 @@ extension DDLTranslator {
                 let parent = key.parentTable === table.declared.id ? table : catalog.table(id: key.parentTable)
                 for (own, other) in zip(key.columns, key.parentColumns)
                 where child === table && ids.contains(own) || parent === table && ids.contains(other) {
-                    guard let left = child.column(id: own)?.type, let right = parent?.column(id: other)?.type, left.kind != right.kind
+                    guard let left = child.column(id: own)?.type, let right = parent?.column(id: other)?.type,
+                        left.kind != right.kind || left.enumeration !== right.enumeration
                     else { continue }
                     throw PostgresError(
-                        left.category == right.category ? "0A000" : "42804",
+                        left.category == right.category && left.enumeration == nil ? "0A000" : "42804",
                         "foreign key constraint \"\(constraint.name)\" cannot be implemented",
                         detail: "Its columns would have the incompatible types \(left) and \(right).")
                 }
@@ -128,7 +146,7 @@ extension DDLTranslator {
         let expression = try translateAgain(source, of: old, in: new, as: .bool)
         var annotations = check.annotations
         annotations[key: AnnotationKey.expression.text()] = expression.postgres
-        annotations[key: AnnotationKey.columns.text()] = AnnotationKey.encode(columns(usedBy: [expression.sqlite], of: new))
+        for each in new.annotations(ofInputs: columns(usedBy: [expression.sqlite], of: new)) { annotations[key: each.key] = each.value }
         alter(new.declared, ["ADD CONSTRAINT \(quoted(check.name)) CHECK (\(expression.sqlite))" + annotations.clauses])
     }
 
@@ -143,7 +161,8 @@ extension DDLTranslator {
         }
         let predicate = try source.predicate.map { try translateAgain($0, of: old, in: new, as: .bool) }
         annotations[key: AnnotationKey.expression.text()] = predicate?.postgres
-        annotations[key: AnnotationKey.columns.text()] = AnnotationKey.encode(columns(usedBy: terms + [predicate?.sqlite ?? ""], of: new))
+        let inputs = columns(usedBy: terms + [predicate?.sqlite ?? ""], of: new)
+        for each in new.annotations(ofInputs: inputs) { annotations[key: each.key] = each.value }
         let head = "CREATE \(index.isUnique ? "UNIQUE " : "")INDEX \(quoted(index.name)) ON \(quoted(new.name))"
         plan.run("\(head) (\(terms.joined(separator: ", ")))" + (predicate.map { " WHERE " + $0.sqlite } ?? "") + annotations.clauses)
     }

@@ -121,6 +121,13 @@ struct FromAnalyzer {
             guard let query = try ParseTree(text).statements.first?.node else { throw node.unsupported("a view without a query") }
             var plan = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(query)
             guard relation.columns.count == plan.outputs.count else { return plan }
+            // A concurrent type change, or one in SQLite's dialect, does not see the view. The cast below would then round values.
+            for (output, column) in zip(plan.outputs, relation.columns)
+            where column.type.kind != .text && output.term.type.kind != column.type.kind {
+                throw PostgresError(
+                    "0A000", "column \"\(column.name)\" of view \"\(relation.name)\" no longer has the type \(column.type)",
+                    hint: "Drop the view, and create it again.")
+            }
             try plans.project(&plan) { try zip($0, relation.columns).map { try translation.assign($0, toColumn: $1.name, of: $1.type) } }
             return plan
         } catch var error as PostgresError {
@@ -138,8 +145,12 @@ struct FromAnalyzer {
             let reference = ColumnReference(
                 sql: column.hasCollation ? "(\(sql(column.name)) COLLATE BINARY)" : sql(column.name), depth: depth, stored: column.stored,
                 isNotNull: column.isNotNull, isIndexed: column.isIndexed, primaryKey: primaryKey)
+            var term = Term(.column(reference), type: column.type)
+            if let refusal = column.readRefusal {
+                term = Term(calling: BoundFunction("refuse", [column.type], column.type, isStrict: false) { _ in throw refusal }, [term])
+            }
             return RangeEntry.Column(
-                name: column.name, term: Term(.column(reference), type: column.type),
+                name: column.name, term: term,
                 origin: ColumnOrigin(tableOID: relation.oid, number: column.number), isSystem: column.number <= 0)
         }
         return RangeEntry(name: relation.name, schema: relation.schema, columns: columns, indexedExpressions: relation.indexedExpressions)

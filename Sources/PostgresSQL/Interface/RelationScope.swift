@@ -43,9 +43,11 @@ package struct Relation: Sendable {
         package var predicate: String?
         /// The columns that the terms and the predicate use.
         package var columns: [String]
+        /// Whether the clause repeats every condition of the predicate.
+        package var isSelected: Bool
 
-        package init(terms: [String], predicate: String?, columns: [String]) {
-            (self.terms, self.predicate, self.columns) = (terms, predicate, columns)
+        package init(terms: [String], predicate: String?, columns: [String], isSelected: Bool) {
+            (self.terms, self.predicate, self.columns, self.isSelected) = (terms, predicate, columns, isSelected)
         }
     }
 
@@ -56,13 +58,15 @@ package struct Relation: Sendable {
     package var columns: [RelationColumn]
     /// A table without a physical primary key is keyed by its rowid.
     package var keys: [Key] = []
-    /// Finds the unique indexes with a predicate or an expression that an `InferClause` selects. Nil if the table has none at all.
+    /// Finds the unique indexes with a predicate or an expression whose terms an `InferClause` names. Nil if the table has none.
     package var inferIndexes: (@Sendable (ParseNode, FunctionContext) throws -> [InferredIndex])?
     /// Makes the error for the stored values of a primary key that exists already. Nil if SQLite is to handle that conflict.
     package var duplicateKeyError: (@Sendable ([Value], FunctionContext) -> PostgresError)?
     /// The tables with a foreign key to this one. TRUNCATE needs them.
     package var referencingTables: [String] = []
     package var indexedExpressions: [IndexedExpression] = []
+    /// Returns the reason why rows can be neither inserted nor updated, if there is one.
+    package var writeRefusal: @Sendable () -> PostgresError? = { nil }
 
     package init(oid: UInt32, schema: String, name: String, source: Source, columns: [RelationColumn], keys: [Key] = []) {
         (self.oid, self.schema, self.name, self.source, self.columns, self.keys) = (oid, schema, name, source, columns, keys)
@@ -93,6 +97,8 @@ package struct RelationColumn: Sendable {
     package var hasCollation = false
     /// Whether the primary key or an index includes the column.
     package var isIndexed = false
+    /// The error that reading a value raises.
+    package var readRefusal: PostgresError?
 
     package init(name: String, number: Int, type: PostgresType) { (self.name, self.number, self.type) = (name, number, type) }
 

@@ -23,6 +23,7 @@ struct WriteTarget {
         commonTables = try QueryAnalyzer(translation: translation, level: level).withClause(statement.node("withClause"))
         earlierMentions = translation.tables.count
         relation = try Self.table(node, translation)
+        if statement.kind != "DeleteStmt", let refusal = relation.writeRefusal() { throw refusal }
         marksUpserts = UpsertMarker.isUsed(by: statement, on: relation)
         if marksUpserts { translation.keepsState = true }
         entry = try FromAnalyzer.aliased(FromAnalyzer.entry(for: relation, qualifier: quoted(relation.name), depth: 0), node.node("alias"))

@@ -3,8 +3,10 @@ import PatinaPostgresTypes
 
 /// An `ExpressionDefinition` as a query without tables, made by the code that translates clients' queries.
 package struct CompiledExpression {
-    /// Limits on the nesting, since any thread may compile, and on `Term.size`.
+    /// Limits on the nesting, since any thread may compile, and on `Term.size` together with the growth of constants.
     private static let (maximumDepth, maximumSize) = (100, 256 << 10)
+    /// The allowance for the regular expression that a function keeps compiled. The longest needs a few times as much.
+    private static let patternBytes = 64 << 10
 
     private struct EmptyScope: RelationScope {
         var library: FunctionLibrary { .standard }
@@ -33,14 +35,21 @@ package struct CompiledExpression {
         }
         var term = try translation.term(node, over: inputs)
         if let type = definition.result { term = try translation.argument(term, of: "the expression", as: type) }
-        guard term.size <= Self.maximumSize else { throw tooComplex }
+        guard term.size + translation.constantGrowth <= Self.maximumSize else { throw tooComplex }
         guard term.first(where: \.isMutable) == nil else {
             throw PostgresError.unsupported("a check, an index or a generated column that depends on the time or on the session")
         }
         let stored = try definition.result.map { Term(calling: FunctionLibrary.store(try ExpressionDefinition.storage(of: $0)), [term]) }
         // The second column makes SQLite accept all parameters.
         sql = "SELECT \(translation.emitter.sql(stored ?? term.indexKey)), ?\(inputs.count + 1) IS NULL"
-        (functions, inputCount, estimatedBytes) = (translation.emitter.functions, inputs.count, 4_096 + 32 * term.size)
+        (functions, inputCount) = (translation.emitter.functions, inputs.count)
+        let patterns = term.first(where: Self.keepsPattern) == nil ? 0 : Self.patternBytes
+        estimatedBytes = 4_096 + 32 * term.size + translation.constantGrowth + patterns
+    }
+
+    private static func keepsPattern(_ term: Term) -> Bool {
+        guard case .call(let call) = term.kind else { return false }
+        return call.function.name.contains("~") || call.function.name.hasPrefix("regexp_") || call.function.name == "substring"
     }
 
     private static func depth(of node: ParseNode) -> Int { 1 + (node.children.map(depth).max() ?? 0) }

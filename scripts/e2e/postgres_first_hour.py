@@ -199,6 +199,7 @@ def test_corrosion_syntax(workspace: Workspace) -> None:
         ("SELECT '7'::int / 2, t.id::double precision / 2, typeof((1 + 2)::pg_catalog.varchar(9)), 'a::b' FROM t", "3|0.5|text|a::b"),
         ("SELECT 1 + abs(-2.5)::int::text || 'x', CASE WHEN 1 THEN 1.5 END::int, count(*) FILTER (WHERE 1) OVER ()::text", "3|1|1"),
         ("SELECT 'true'::bool, 0::bool, NULL::bool, '2024-01-02 03:04'::date", "1|0||2024-01-02"),
+        ("SELECT hex('\\x41'::bytea), '-Infinity'::float < -1e308, '1.5'::real, ' f'::bool, 0.0::bool FROM t", "41|1|1.5|0|0"),
         ("SELECT pg_catalog.lower(public.t.pg_name) FROM \"public\".t WHERE pg_name::text LIKE 'a'", "a"),
         ("SELECT attname FROM pg_catalog.pg_attribute WHERE attrelid = 't'::regclass AND attnum = 1", "id"),
         ("SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'", "t"),
@@ -213,6 +214,9 @@ def test_corrosion_syntax(workspace: Workspace) -> None:
         "ParseComplete parameters[20, 1016] columns(n:20) BindComplete (5) [SELECT 1] Ready:I")
     for sql in ("SELECT 1 FROM t, pg_class", "SELECT id::regclass FROM t", "UPDATE t SET pg_name = '1 day'::interval"):
         expect(connection, sql, "ERROR:0A000 Ready:I")
+    expect(connection, "UPDATE t SET pg_name = 'NaN'::float", "ERROR:0A000 Ready:I")
+    expect(connection, "UPDATE t SET pg_name = 'maybe'::bool", "ERROR:22P02 Ready:I")
+    expect(connection, "SELECT version FROM t WHERE pg_name GLOB 'a'", "ERROR:42703 Ready:I")
     for sql in ("SELECT 1::", "::", "SELECT )::int", "SELECT 1::::int", "SELECT 1::pg_catalog."):
         expect(connection, sql, "ERROR:42601 Ready:I")
 

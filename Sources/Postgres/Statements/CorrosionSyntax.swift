@@ -28,7 +28,7 @@ struct CorrosionSyntax {
     private(set) var tokens: [SQLScanner.Token]
     /// The statement as written, if it may be meant for the catalogue.
     private(set) var catalogQuery: String?
-    /// Set if a cast has no equivalent in SQLite.
+    /// Set if a cast has no equivalent in SQLite, or if its literal is invalid.
     private(set) var refusal: PostgresError?
     private var words: [String] = []
 
@@ -65,6 +65,9 @@ struct CorrosionSyntax {
             if index > 0, isCast(tokens[index]) {
                 let (last, first) = (endOfType(at: index + 1), starts[index - 1])
                 let cast = cast(to: (index + 1)..<(last + 1), isParameter: tokens[index - 1].kind == .parameter)
+                if tokens[index - 1].kind == .string, let value = constant(tokens[index - 1], as: (index + 1)..<(last + 1)) {
+                    replacements[index - 1] = value
+                }
                 prefixes[first, default: []].append(cast.prefix)
                 for place in index...last { replacements[place] = place == index ? cast.suffix : "" }
                 (starts[last], index) = (first, last)
@@ -111,10 +114,30 @@ struct CorrosionSyntax {
         return last
     }
 
+    private func typeName(at range: Range<Int>) -> String {
+        let parts = tokens[range].dropFirst(word(range.lowerBound) == "pg_catalog" ? 2 : 0)
+        return parts.map { String(decoding: bytes[$0.range], as: UTF8.self) }.joined(separator: " ")
+    }
+
+    /// SQLite's form of a literal that CAST would misread. Drivers such as psycopg2 send parameters as `'\x41'::bytea`.
+    private mutating func constant(_ literal: SQLScanner.Token, as range: Range<Int>) -> String? {
+        guard let type = PostgresType(sqlName: typeName(at: range)), [.bool, .bytea, .float].contains(type.kind) else { return nil }
+        do {
+            let text = Array(SQLScanner(bytes).name(of: literal).utf8)
+            switch try (type.kind == .float ? PostgresType.float8 : type).parse(text: text, FunctionContext()) {
+            case .real(let number) where !number.isNaN: return number.isFinite ? nil : number < 0 ? "-9e999" : "9e999"
+            case .real, .text: throw PostgresError.unsupported("NaN in SQLite's dialect")
+            case let value: return value.literal
+            }
+        } catch {
+            refusal = PostgresError(error)
+            return nil
+        }
+    }
+
     /// The text to put around the operand.
     private mutating func cast(to range: Range<Int>, isParameter: Bool) -> (prefix: String, suffix: String) {
-        let parts = tokens[range].dropFirst(word(range.lowerBound) == "pg_catalog" ? 2 : 0)
-        let name = parts.map { String(decoding: bytes[$0.range], as: UTF8.self) }.joined(separator: " ")
+        let name = typeName(at: range)
         let type = folded(name) == "blob" ? .bytea : PostgresType(sqlName: name)
         let affinity: String? =
             switch (type?.element ?? type)?.kind {
@@ -127,7 +150,7 @@ struct CorrosionSyntax {
             default: nil
             }
         // CAST would turn 'true' into 0.
-        if type == .bool, !isParameter { return ("(lower(", ") NOT IN ('0', 'f', 'false', 'n', 'no', 'off'))") }
+        if type == .bool, !isParameter { return ("(lower(", ") NOT IN ('0', '0.0', '', 'f', 'false', 'n', 'no', 'off'))") }
         if type == .date { return ("date(", ")") }
         guard let type, let affinity, isParameter || !type.isArray else {
             refusal = .unsupported("a cast to \"\(name)\" in SQLite's dialect", hint: "Run SET patina.dialect = postgres first.")

@@ -1,6 +1,8 @@
 import PatinaCore
+import PatinaPostgresSQL
 import PatinaPostgresTypes
 import PatinaSQLite
+import PatinaSchema
 
 /// The parts of constraint errors that depend on the catalogue.
 extension CatalogScope {
@@ -9,12 +11,21 @@ extension CatalogScope {
         -> String
     {
         let table = catalog.table(named: name)
-        var labels = columns
+        var (labels, keyTypes): ([String], [Int: PostgresType]) = (columns, [:])
         if let table, let index = table.indexes.first(where: { $0.name === constraint }) {
-            labels = index.terms.map { DefinitionText(scope: self, context: context, isPretty: true).term($0, of: table) }
+            labels = index.terms.map { DefinitionText(scope: withoutPlaceholders, context: context, isPretty: true).term($0, of: table) }
+            let terms = table.declared.indexes.first { $0.name === constraint }?.terms ?? []
+            for (place, (term, label)) in zip(terms, labels).enumerated() where term.expression.usesExpressionFunctions {
+                let translator = Translator(scope: self, context: context)
+                keyTypes[place] = (try? translator.storedExpression(ParseTree.expression(label), of: relation(table)).type) ?? .record
+            }
         }
-        let values = zip(columns, stored).compactMap { column, value in
-            let type = table?.column(named: column)?.stored ?? StoredType(declared: "")
+        let values = zip(columns.indices, stored).compactMap { place, value -> String? in
+            // Such a term holds the working form, or else a sort key, which cannot be printed.
+            if let type = keyTypes[place] {
+                return type.ordering == .native ? try? String(decoding: type.text(value, context), as: UTF8.self) : nil
+            }
+            let type = table?.column(named: columns[place])?.stored ?? StoredType(declared: "")
             return try? String(decoding: type.type.text(type.load(value), context), as: UTF8.self)
         }
         let isShown = values.count == columns.count && session.mayRead(name)

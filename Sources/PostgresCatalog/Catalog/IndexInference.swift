@@ -9,9 +9,9 @@ struct IndexInference {
     let context: FunctionContext
     let table: CatalogTable
 
-    /// The indexes that have the terms of the `InferClause`, and whose conditions it repeats.
+    /// The indexes that have the terms of the `InferClause`.
     func indexes(selectedBy clause: ParseNode) throws -> [Relation.InferredIndex] {
-        let definitions = DefinitionText(scope: scope, context: context)
+        let definitions = DefinitionText(scope: scope.withoutPlaceholders, context: context)
         let terms = try clause.nodes("indexElems").map { try $0.string("name").map(PostgresIdentifier.quoted) ?? text($0.child("expr")) }
         let given = try clause.node("whereClause").map(conjuncts) ?? []
         return table.declared.indexes.compactMap { declared in
@@ -19,14 +19,15 @@ struct IndexInference {
                 let own = try? index.terms.map({ try text(ParseTree.expression(definitions.term($0, of: table))) }),
                 BytewiseSet(own) == BytewiseSet(terms)
             else { return nil }
+            var isSelected = true
             if let predicate = index.predicate {
                 let needed = try? conjuncts(ParseTree.expression(definitions.expression(predicate, of: table)))
-                guard needed?.allSatisfy(given.containsBytewise) == true else { return nil }
+                isSelected = needed?.allSatisfy(given.containsBytewise) == true
             }
             return Relation.InferredIndex(
                 terms: declared.terms.map { table.declared.sql(of: $0.expression) },
                 predicate: declared.predicate.map(table.declared.sql(of:)),
-                columns: table.columns.filter { declared.columns.containsBytewise($0.declared.id) }.map(\.name))
+                columns: table.columns.filter { declared.columns.containsBytewise($0.declared.id) }.map(\.name), isSelected: isSelected)
         }
     }
 

@@ -8,7 +8,7 @@ import PatinaSchema
 struct SQLiteExpression {
     private static let renamedWords = ["ifnull": "coalesce", "instr": "strpos", "like": "ILIKE"]
     /// PostgreSQL reads these with another meaning.
-    private static let misleadingWords: Set = ["random", "format", "json", "jsonb"]
+    private static let misleadingWords: Set = ["random", "format", "json", "jsonb", "round"]
     private static let (utc, epoch) = ("timezone('UTC', now())", "extract(epoch FROM now())")
 
     let scope: CatalogScope
@@ -65,6 +65,7 @@ struct SQLiteExpression {
             if editor.has("=", at: index), editor.has("=", at: index + 1) { editor.replace(index, count: 2, with: "=") }
             // SQLite's JSON operators take paths, and its LIKE has no escape character.
             if editor.has("-", at: index), editor.has(">", at: index + 1) { return nil }
+            if differsForSomeValues(at: index, editor) { return nil }
             guard case .word(let word) = token.kind else { continue }
             if misleadingWords.contains(word) || word == "like" && text.utf8.contains(UInt8(ascii: "\\")) { return nil }
             if let name = renamedWords[word] { editor.replace(index, with: name) }
@@ -75,6 +76,17 @@ struct SQLiteExpression {
             }
         }
         return editor.result
+    }
+
+    /// In SQLite, a division by zero gives NULL, CAST truncates and never fails, and `substr` counts negative positions from the end.
+    private static func differsForSomeValues(at index: Int, _ editor: TokenEditor) -> Bool {
+        func isPositive(_ index: Int) -> Bool { index < editor.tokens.count && Double(editor.text(at: index)) ?? 0 > 0 }
+        if editor.has("/", at: index) || editor.has("%", at: index) { return !isPositive(index + 1) }
+        if editor.kind(at: index) == .word("as") { return editor.kind(at: index + 1) != .word("text") }
+        guard editor.kind(at: index) == .word("substr") || editor.kind(at: index) == .word("substring") else { return false }
+        var next = index + 3
+        while editor.has(",", at: next), isPositive(next + 1) { next += 2 }
+        return !editor.has(")", at: next)
     }
 
     /// The equivalent of a default that is usually written in this way.

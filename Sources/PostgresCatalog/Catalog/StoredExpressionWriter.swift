@@ -33,6 +33,7 @@ struct StoredExpressionWriter {
         } catch var error as PostgresError {
             // The expression is valid, so a missing function is one of the session or of the catalogue.
             if error.code == "42883" { error = .unsupported("this function in a check, an index or a generated column") }
+            if error.code == "42704" { error = .unsupported("this use of an enumeration in a check, an index or a generated column") }
             error.position = expression.start
             guard let text = plain.sql else { throw error }
             return (text, error)

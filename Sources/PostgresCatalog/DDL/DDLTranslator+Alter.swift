@@ -102,7 +102,7 @@ extension DDLTranslator {
             return try plan.fail(
                 "42701", "column \"\(name)\" of relation \"\(draft.name)\" already exists", unless: action.flag("missing_ok"))
         }
-        try bindViews(reading: table(["public", draft.name]))
+        try bindViews(reading: table(["public", draft.name]), gaining: [name])
         let column = try draftColumn(action.child("def"), table: draft.name)
         draft.columns.append(column.declared)
         if column.needsBackfill {
@@ -207,7 +207,7 @@ extension DDLTranslator {
         var actions = ["TYPE " + target.declared.type, AnnotationKey.type.action(target.declared.annotations[.type])]
         if collation != column.declared.annotations[.collation] { actions.append(AnnotationKey.collation.action(collation)) }
         if column.sequence == nil, column.declared.generated == nil, type.oid != column.type.oid || type.kind == .numeric,
-            let text = DefinitionText(scope: scope, context: context).columnDefault(column, of: table)
+            let text = try defaultToConvert(of: column, in: table)
         {
             actions += DefaultDraft.actions(try draftDefault(ParseTree.expression(text), column: column.name, type: type))
         }

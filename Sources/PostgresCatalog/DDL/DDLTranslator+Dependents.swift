@@ -28,7 +28,14 @@ extension DDLTranslator {
     }
 
     /// Stores the bindings of the views that lack them. It must precede a change of the relation's columns.
-    mutating func bindViews(reading table: CatalogTable) throws {
+    mutating func bindViews(reading table: CatalogTable, gaining columns: [String] = []) throws {
+        for view in catalog.views(reading: table.name) where !columns.isEmpty && !droppedNames.contains(folded(view.name)) {
+            let definition = viewBinder.definition(of: view)
+            guard let name = columns.first(where: { definition?.exposesAlias(of: $0, in: table.name) == true }) else { continue }
+            throw PostgresError.unsupported(
+                "a new column \(name) in the whole rows that view \(view.name) selects",
+                hint: "Drop the view, and create it again afterwards.")
+        }
         for view in catalog.views(reading: table.name) where !ViewDefinition(of: view).isBound && !droppedNames.contains(folded(view.name))
         {
             guard let definition = viewBinder.definition(of: view) else { continue }
@@ -75,7 +82,12 @@ extension DDLTranslator {
             try dropDependents(naming: sequence.oid, of: "column \(column.name) of table \(table.name)", cascades: cascades) {
                 $0.name === table.name && $1?.name === column.name
             }
-            if sequence.storedTable !== table.name { plan.run("DROP TABLE " + quoted(sequence.storedTable)) }
+            if sequence.storedTable !== table.name {
+                plan.run("DROP TABLE " + quoted(sequence.storedTable))
+            } else if column.sequence == nil, sequence.identity.isEmpty {
+                // An earlier action of the statement has detached it.
+                plan.run("DROP TABLE " + quoted(CatalogTable.Kind.sequence.prefix + sequence.name))
+            }
         }
     }
 }

@@ -134,7 +134,7 @@ extension DDLTranslator {
         case ("COLUMN", .table(let table)):
             let column = try column(old, of: table)
             try refuse(views(using: column, of: table))
-            try bindViews(reading: table)
+            try bindViews(reading: table, gaining: [new])
             if table.column(named: new) == nil, folded(new) !== folded(old), table.declared.column(named: new) != nil {
                 throw Self.caseRefusal(new)
             }

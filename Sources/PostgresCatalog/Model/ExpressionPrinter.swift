@@ -42,6 +42,12 @@ struct ExpressionPrinter {
             if argument.kind == "A_ArrayExpr", argument.nodes("elements").isEmpty {
                 return Printed(text: "ARRAY[]::\(type.enumeration == nil ? type.sqlName : name(of: type))", type: type)
             }
+            if argument.kind == "A_ArrayExpr", let element = type.element?.base,
+                argument.nodes("elements").allSatisfy({ $0.kind == "A_Const" && $0.stringValue != nil })
+            {
+                // The literals are read as that type now, and not as texts that each session converts.
+                return cast(try array(argument.nodes("elements").map { cast(try print($0), to: element) }), to: type)
+            }
             return cast(try print(argument), to: type)
         case "A_Expr": return try operation(node)
         case "BoolExpr":
@@ -149,6 +155,19 @@ struct ExpressionPrinter {
             "\(wrap(coerce(left, to: types[0]), below: .atom)) \(name) \(isAll ? "ALL" : "ANY") (\(right.text))", .bool, .operation)
     }
 
+    /// Only the items without columns get a common type, and only if there are several. The others are compared one by one.
+    private func membership(_ name: String, _ left: Printed, _ items: [Printed], nodes: [ParseNode]) throws -> Printed {
+        let hasColumns = nodes.map { node in node.contains { $0.kind == "ColumnRef" } }
+        let fixed = items.indices.filter { !hasColumns[$0] }.map { items[$0] }
+        var tests = try items.indices.filter { hasColumns[$0] || fixed.count == 1 }.map { try binary(name, left, items[$0]) }
+        if fixed.count > 1 {
+            let type = try FunctionLibrary.commonType([left.type] + fixed.map(\.type), construct: "IN").base
+            let list = try array(fixed.map { $0.type.oid == type.oid ? $0 : cast($0, to: type) })
+            tests.insert(try quantified(name, left, list, isAll: name == "<>"), at: 0)
+        }
+        return tests.count == 1 ? tests[0] : joined(tests, name == "<>" ? .and : .or)
+    }
+
     private func operation(_ node: ParseNode) throws -> Printed {
         let (name, kind) = (node.strings("name").last ?? "", node.string("kind") ?? "AEXPR_OP")
         guard let left = try node.node("lexpr").map(print) else {
@@ -159,10 +178,7 @@ struct ExpressionPrinter {
         }
         let list = try node.nodes("rexpr").map(print)
         switch kind {
-        case "AEXPR_IN" where list.count == 1: return try binary(name, left, list[0])
-        case "AEXPR_IN":
-            let type = try FunctionLibrary.commonType([left.type] + list.map(\.type), construct: "IN").base
-            return try quantified(name, left, array(list.map { $0.type.oid == type.oid ? $0 : cast($0, to: type) }), isAll: name == "<>")
+        case "AEXPR_IN": return try membership(name, left, list, nodes: node.nodes("rexpr"))
         case "AEXPR_BETWEEN" where list.count == 2: return joined([try binary(">=", left, list[0]), try binary("<=", left, list[1])], .and)
         case "AEXPR_NOT_BETWEEN" where list.count == 2:
             return joined([try binary("<", left, list[0]), try binary(">", left, list[1])], .or)
@@ -175,8 +191,8 @@ struct ExpressionPrinter {
         case "AEXPR_DISTINCT": return try binary(name, left, right, spelled: "IS DISTINCT FROM")
         case "AEXPR_NOT_DISTINCT": return compound("NOT " + (try binary(name, left, right, spelled: "IS DISTINCT FROM").text), .bool, .not)
         case "AEXPR_NULLIF":
-            let (texts, type) = try unified([left, right])
-            return Printed(text: "NULLIF(\(texts.joined(separator: ", ")))", type: type)
+            let types = try library.resolve(operator: "=", left.type, right.type).argumentTypes
+            return Printed(text: "NULLIF(\(coerce(left, to: types[0]).text), \(coerce(right, to: types[1]).text))", type: types[0])
         default: throw node.unsupported("this operator in a table definition")
         }
     }

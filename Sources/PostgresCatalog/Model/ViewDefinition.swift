@@ -54,12 +54,34 @@ struct ViewDefinition {
         return editor.result
     }
 
+    /// Whether the alias that would hide a new column would show in a whole row, as in `to_jsonb(t)`.
+    func exposesAlias(of column: String, in table: String) -> Bool {
+        guard let nodes = (try? ParseTree(query))?.statements.first?.node.subtree,
+            nodes.contains(where: { $0.flag("isNatural") }) || Self.capturableNames(in: nodes).contains(column)
+        else { return false }
+        let names = nodes.filter { $0.string("relname") === table }.map { $0.node("alias")?.string("aliasname") ?? table }
+        return nodes.contains { node in
+            let fields = node.nodes("fields")
+            guard fields.count == 1 || fields.last?.kind == "A_Star" else { return false }
+            return names.containsBytewise(fields.compactMap(\.stringValue).last ?? "")
+        }
+    }
+
+    /// The locations of the items of ORDER BY that name an output column, which takes precedence over a table's.
+    private static func sortedOutputs(of node: ParseNode) -> [Int] {
+        let outputs = node.nodes("targetList").compactMap { $0.string("name") ?? $0.node("val").map(OutputName.of) }
+        let items = node.nodes("sortClause").compactMap { $0.node("node") }.filter { $0.nodes("fields").count == 1 }
+        return items.filter { outputs.containsBytewise($0.strings("fields").first ?? "") }.compactMap(\.location)
+    }
+
     private static func capturableNames(in nodes: [ParseNode]) -> BytewiseSet {
         // The alias of a join qualifies the columns of several relations.
         let hasJoinAlias = nodes.contains { $0.kind == "JoinExpr" && $0.has("alias") }
+        let outputs = Set(nodes.flatMap(sortedOutputs))
         return BytewiseSet(
             nodes.flatMap { node -> [String] in
                 guard node.kind == "ColumnRef" else { return node.strings("usingClause") + node.strings("colnames") }
+                if outputs.contains(node.location ?? -1) { return [] }
                 return hasJoinAlias || node.nodes("fields").count == 1 ? node.strings("fields") : []
             })
     }

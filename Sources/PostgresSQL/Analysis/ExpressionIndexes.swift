@@ -21,12 +21,14 @@ extension ExpressionAnalyzer {
         else { return comparison }
         let (expression, value) = (comparison.arguments[side], comparison.arguments[1 - side])
         guard value.depths == nil, value.type.oid == expression.type.oid || value.type.ordering == .native else { return comparison }
+        // A change between these two types keeps the index.
+        func family(_ type: PostgresType) -> PostgresType { type.base == .varchar ? .text : type.base }
         for entry in level.entries where !entry.isOptional {
             for index in entry.indexedExpressions {
                 let inputs = index.columns.map { entry.columns[$0 - 1].term }
                 let scratch = Translation(scope: translation.scope, context: translation.context, parameterTypes: nil)
                 guard let definition = try? ExpressionDefinition(decoding: index.definition), definition.result == nil,
-                    definition.inputs.map(\.type.oid) == inputs.map(\.type.oid),
+                    definition.inputs.map({ family($0.type) }) == inputs.map({ family($0.type) }),
                     let indexed = try? scratch.term(ParseTree.expression(definition.text), over: inputs), indexed.matches(expression),
                     indexed.type.ordering == expression.type.ordering
                 else { continue }

@@ -12,6 +12,8 @@ extension Translation {
     func bind(constant term: Term) -> Term {
         guard recordsBindings, let value = term.constant, let position = term.position else { return term }
         let type = term.type.element ?? term.type
+        // BETWEEN can read one literal as two types, and only a `timestamptz` is printed with all its parts.
+        if bindings?.constants[position]?.type.kind == .timestamptz { return term }
         if type == .regclass || [.date, .time, .timestamp, .timestamptz].contains(type.kind) {
             bindings?.constants[position] = (value, term.type)
         }

@@ -52,7 +52,7 @@ struct StoredExpressionEmitter {
     }
 
     private func call(_ function: BoundFunction, _ term: Term) throws -> String {
-        let (name, arguments, result) = (function.function.name, term.arguments, term.type)
+        let (name, arguments) = (function.function.name, term.arguments)
         let kinds = arguments.map(\.type.kind)
         if name == "= ANY" || name == "<> ALL", let list = arguments[1].constant, list != .null, let type = arguments[1].type.element,
             type.ordering != .key
@@ -67,7 +67,8 @@ struct StoredExpressionEmitter {
         }
         let isArithmetic = !kinds.isEmpty && kinds.allSatisfy { $0 == .integer || $0 == .float }
         switch name {
-        case Term.castName: return try cast(arguments[0], to: result, term)
+        // The term may have been given another type since, as in `s::varchar(3)::text`.
+        case Term.castName: return try cast(arguments[0], to: function.resultType, term)
         case "||" where function.argumentTypes == [.text, .text]: return "(\(try sql(arguments[0])) || \(try sql(arguments[1])))"
         case "+" where isArithmetic, "-" where isArithmetic, "*" where isArithmetic:
             let operands = try arguments.map(sql)
@@ -97,7 +98,7 @@ struct StoredExpressionEmitter {
         switch (source.type.kind, target.kind) {
         case (.integer, .numeric) where target.typmod < 0, (.text, .text) where target == .text || target == .varchar: return operand
         case (.integer, .float) where target == .float8, (.numeric, .float) where target == .float8: return "CAST(\(operand) AS REAL)"
-        case (.integer, .text) where target == .text, (.uuid, .text) where target == .text || target == .varchar:
+        case (.integer, .text) where target == .text || target == .varchar, (.uuid, .text) where target == .text || target == .varchar:
             return "CAST(\(operand) AS TEXT)"
         case (.bool, .integer): return operand
         default: throw refusal("a cast from \(source.type) to \(target.sqlName)", term)

@@ -28,8 +28,9 @@ struct ConflictAnalyzer {
         if let key = try key(inference) {
             keyColumns = key.columns
             conflictTarget = "(\(key.columns.map { quoted($0) }.joined(separator: ", "))) "
-        } else if let indexes = try target.relation.inferIndexes?(inference, target.translation.context) {
-            if let found = indexes.first, indexes.count == 1 {
+        } else if let candidates = try target.relation.inferIndexes?(inference, target.translation.context) {
+            let indexes = candidates.filter(\.isSelected)
+            if let found = indexes.first, indexes.allSatisfy({ $0.terms === found.terms && $0.predicate === found.predicate }) {
                 (index, keyColumns) = (found, found.columns)
                 conflictTarget = "(\(found.terms.joined(separator: ", "))) \(found.predicate.map { "WHERE \($0) " } ?? "")"
                 return
@@ -40,9 +41,12 @@ struct ConflictAnalyzer {
                     "ON CONFLICT DO UPDATE that does not repeat the terms and the condition of exactly one unique index",
                     position: inference.position)
             }
-            let terms = try inference.nodes("indexElems").map { element in
-                try element.string("name").map { quoted($0) } ?? indexExpression(element.child("expr"))
-            }
+            // The condition may imply a predicate without repeating it. The store then uses every index with these terms.
+            let terms =
+                try candidates.first?.terms
+                ?? inference.nodes("indexElems").map { element in
+                    try element.string("name").map { quoted($0) } ?? indexExpression(element.child("expr"))
+                }
             let predicate = try inference.node("whereClause").map { "WHERE \(try indexExpression($0)) " }
             conflictTarget = "(\(terms.joined(separator: ", "))) \(predicate ?? "")"
         } else {
@@ -65,17 +69,21 @@ struct ConflictAnalyzer {
             throw failure("42703", "column \"\(unknown)\" does not exist", at: inference.position)
         }
         // A key without a predicate satisfies any predicate, which therefore only has to be valid.
-        _ = try inference.node("whereClause").map(indexExpression)
+        _ = try inference.node("whereClause").map(indexTerm)
         return columns.count == elements.count ? relation.keys.first { BytewiseSet($0.columns) == BytewiseSet(columns) } : nil
     }
 
-    /// The expression as CREATE INDEX translates it, so that the texts match.
+    /// The expression in plain SQLite, as an index in that dialect has it.
     private func indexExpression(_ expression: ParseNode) throws -> String {
+        try StoredExpressionEmitter(position: expression.start).sql(indexTerm(expression))
+    }
+
+    private func indexTerm(_ expression: ParseNode) throws -> Term {
         let level = QueryLevel(parent: nil)
         level.entries = [FromAnalyzer.entry(for: target.relation, qualifier: nil, depth: 0)]
         level.entries[0].name = target.entry.name
         let analyzer = ExpressionAnalyzer(translation: target.translation, level: level, clause: ExpressionAnalyzer.storedClause)
-        return try StoredExpressionEmitter(position: expression.start).sql(analyzer.term(expression))
+        return try analyzer.term(expression)
     }
 
     /// The columns for which every proposed row needs a value.

@@ -40,3 +40,17 @@ CREATE TABLE c (code char(4) CHECK (code IN ('a', 'b ')), r real CHECK (r <> 0.1
 INSERT INTO c VALUES ('b', 0.5) RETURNING *
 INSERT INTO c VALUES ('a', 0.1)
 INSERT INTO c VALUES ('a', 2)
+CREATE TABLE casts (s text CHECK (s::varchar(3) <> '123'), a int CHECK (a::numeric(2) > 0), head text GENERATED ALWAYS AS (s::varchar(2)) STORED, normal text GENERATED ALWAYS AS (s::jsonb::text) STORED)
+INSERT INTO casts VALUES ('[1,2]', 1) RETURNING *
+INSERT INTO casts VALUES ('1234', 1)
+INSERT INTO casts VALUES ('1', 1000)
+CREATE TABLE mixed (r real, n numeric, listed bool GENERATED ALWAYS AS (r IN (n, 0.1)) STORED, unlisted bool GENERATED ALWAYS AS (r NOT IN (n, 0.1, 2)) STORED, kept real GENERATED ALWAYS AS (nullif(r, 0.1)) STORED)
+INSERT INTO mixed VALUES (0.1, 1), (1, 1), (3, 1) RETURNING *
+ALTER TABLE e ADD CONSTRAINT open CHECK (local::date <> ALL (ARRAY['2020-1-1']::date[])); SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conname = 'open'
+CREATE TABLE up (id int PRIMARY KEY, s text, k int, j jsonb, a bool, b bool, c bool); INSERT INTO up VALUES (1, 'É', 1, '{"x": "y"}', true, false, false)
+CREATE UNIQUE INDEX ON up (lower(s)) WHERE k IS NOT NULL; INSERT INTO up VALUES (2, 'é', 2) ON CONFLICT (lower(s)) WHERE k > 0 DO NOTHING
+CREATE UNIQUE INDEX ON up (lower(s)) WHERE k IS NOT NULL; INSERT INTO up VALUES (2, 'é', 2) ON CONFLICT (lower(s)) WHERE k IS NOT NULL DO UPDATE SET s = 'e' RETURNING id
+CREATE UNIQUE INDEX ON up (k) WHERE j ->> 'x' = 'y'; INSERT INTO up VALUES (2, 'f', 1, '{"x": "y"}') ON CONFLICT (k) WHERE j ->> 'x' = 'y' DO UPDATE SET s = 'f' RETURNING id
+CREATE UNIQUE INDEX ON up (k) WHERE (a OR b) AND c; CREATE UNIQUE INDEX ON up (k) WHERE a OR (b AND c)
+INSERT INTO up (id, k, a, c) VALUES (2, 1, true, false) ON CONFLICT (k) WHERE a OR (b AND c) DO UPDATE SET s = 'g' RETURNING id
+INSERT INTO up (id, k, a, c) VALUES (2, 1, true, false) ON CONFLICT (k) WHERE (a OR b) AND c DO UPDATE SET s = 'h' RETURNING id

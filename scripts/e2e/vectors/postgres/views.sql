@@ -46,3 +46,9 @@ ALTER TABLE g ALTER b TYPE numeric
 ALTER TABLE g ALTER a TYPE text
 ALTER TABLE g ADD quarter int GENERATED ALWAYS AS (half / 2) STORED
 CREATE TYPE mood AS ENUM ('ok'); CREATE VIEW moods AS SELECT 'ok'::mood AS m FROM u
+CREATE TYPE temper AS ENUM ('ok'); CREATE TABLE known (m mood PRIMARY KEY); CREATE TABLE felt (m mood REFERENCES known)
+ALTER TABLE felt ALTER m TYPE temper USING m::text::temper
+CREATE TABLE spans (since timestamptz, until date); INSERT INTO spans VALUES ('2020-01-01 09:00', '2020-01-01')
+CREATE VIEW covering AS SELECT to_jsonb(spans) AS doc FROM spans WHERE '2020-01-01 10:00' BETWEEN since AND until ORDER BY doc
+ALTER TABLE spans ADD doc int DEFAULT 1; TABLE covering
+CREATE TABLE brief (id serial, n int); ALTER TABLE brief ALTER id DROP DEFAULT, DROP id; SELECT to_regclass('brief_id_seq')

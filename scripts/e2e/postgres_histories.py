@@ -21,6 +21,7 @@ from support import Workspace, check, check_equal, time_limit
 BATCH = 4
 LARGEST_REFUSED_SHARE = 0.05
 LARGEST_REFUSED_SHARE_OF_DDL = 0.2
+SCRIPTS = pathlib.Path(__file__).parent / "vectors/postgres/histories.sql"
 
 
 class Comparison:
@@ -94,6 +95,18 @@ def test_seeded(workspace: Workspace) -> None:
         check(refuses_few(comparison.counts) and comparison.counts.waits, summary(comparison.counts))
 
 
+@time_limit(600)
+def test_scripted(workspace: Workspace) -> None:
+    """Histories that few seeds reach get PostgreSQL's answers, without any refusal."""
+    with reference_server() as port:
+        comparison = Comparison(workspace, port)
+        for script in SCRIPTS.read_text().split("\n\n"):
+            if failure := comparison.run(parse(script), counts=comparison.counts):
+                check(False, describe(*failure))
+        check(not comparison.counts.refusals, summary(comparison.counts))
+
+
+@time_limit(600)
 def test_checker(workspace: Workspace) -> None:
     """The comparison notices wrong rows, lost definitions in a dump and too many refusals, and shrinks a failure."""
     table = "CREATE TABLE t (id serial, a int CHECK (a > 0))\nINSERT INTO t (a) VALUES (1)\nINSERT INTO t (a) VALUES (0)"

@@ -159,9 +159,11 @@ class Generator:
         if not self.schema.sequences:
             return create
         sequence = self.pick(*self.schema.sequences)
+        # PostgreSQL's rollback of a new increment happens to undo later calls of nextval too, although its manual allows a gap.
+        restart = " RESTART WITH 500" * (self.reference.status != "I")
         return self.pick(
             create, f"{create}; ALTER TABLE {table} ALTER id SET DEFAULT nextval('{new}')", f"ALTER SEQUENCE {sequence} RESTART",
-            f"ALTER SEQUENCE {sequence} RESTART WITH 300", f"ALTER SEQUENCE {sequence} INCREMENT 3",
+            f"ALTER SEQUENCE {sequence} RESTART WITH 300", f"ALTER SEQUENCE {sequence} INCREMENT 3{restart}",
             f"SELECT setval('{sequence}', 400, {self.pick('true', 'false')})", f"TRUNCATE {table} RESTART IDENTITY CASCADE")
 
     def drop_or_rename(self, table: str) -> str:

@@ -1,0 +1,22 @@
+-- NOT NULL and CHECK take precedence over DO NOTHING. A skipped row enters no index.
+CREATE TABLE t (id int PRIMARY KEY, a int UNIQUE, b int NOT NULL CHECK (b > 0), c numeric CHECK (c < 10));
+ALTER TABLE t ADD g int GENERATED ALWAYS AS (b * b) STORED;
+CREATE INDEX ON t ((1 / c));
+INSERT INTO t VALUES (1, 1, 1, 1);
+INSERT INTO t VALUES (2, 1, NULL, 1) ON CONFLICT DO NOTHING;
+INSERT INTO t VALUES (2, 1, 0, 1) ON CONFLICT (a) DO NOTHING;
+INSERT INTO t VALUES (2, 1, 1, 11) ON CONFLICT DO NOTHING;
+INSERT INTO t VALUES (2, 1, 100000, 1) ON CONFLICT DO NOTHING;
+INSERT INTO t VALUES (2, 1, 1, 0), (3, 1, 1, NULL), (4, 1, 1, 9) ON CONFLICT DO NOTHING;
+ALTER TABLE t DROP CONSTRAINT t_b_check;
+INSERT INTO t VALUES (2, 1, 0, 1) ON CONFLICT (a) DO NOTHING;
+
+-- An explicit key does not move a restarted identity.
+CREATE TABLE t (id serial PRIMARY KEY, a int, g int GENERATED ALWAYS AS (a) STORED);
+BEGIN;
+TRUNCATE t RESTART IDENTITY;
+INSERT INTO t VALUES (1001); -- waiting
+COMMIT;
+SELECT nextval('t_id_seq');
+-- A generated column takes no USING.
+ALTER TABLE t ALTER g TYPE int USING g::int;

@@ -18,10 +18,7 @@ extension Store {
     package func changeClusterRecords(_ changes: [ClusterRecordChange]) throws(StoreError) -> TransactionOutcome {
         try checkUsable()
         let steps = try changes.map { change throws(StoreError) in try ClusterRecordTable.statement(for: change) }
-        var kinds: [ClusterRecord.Kind] = []
-        for case .put(let record) in changes where ClusterRecordTable.isLimited(record) && !kinds.contains(record.kind) {
-            kinds.append(record.kind)
-        }
+        let kinds = ClusterRecordTable.limitedKinds(of: changes)
         try SchemaEditor(replica).create(.clusterRecords, self)
         let before = try kinds.map { kind throws(StoreError) in try ClusterRecordTable.usage(of: kind, connection) }
         let level = try connection.integer("PRAGMA synchronous")

@@ -19,8 +19,15 @@ enum ClusterRecordTable {
     private static let revokingKinds = ["revocation", "removal", "join-token-revocation"].map(ClusterRecord.Kind.init)
 
     /// Whether the limits of its kind can refuse a record. Each API token is revoked once, so `readFactor` leaves room for that.
-    static func isLimited(_ record: ClusterRecord) -> Bool {
+    private static func isLimited(_ record: ClusterRecord) -> Bool {
         !revokingKinds.contains(record.kind) && !(record.kind.name == "token" && record.key.hasPrefix("revoked/"))
+    }
+
+    /// The kinds whose growth these changes must check.
+    static func limitedKinds(of changes: [ClusterRecordChange]) -> [ClusterRecord.Kind] {
+        var kinds: [ClusterRecord.Kind] = []
+        for case .put(let record) in changes where isLimited(record) && !kinds.contains(record.kind) { kinds.append(record.kind) }
+        return kinds
     }
 
     /// Skips rows that no release writes.

@@ -144,7 +144,8 @@ final class CaptureContext {
         switch action {
         case SQLITE_FUNCTION:
             guard let second, let reason = AllowedSQL.refusal(of: second) else { return true }
-            // Patina's triggers call the first two functions. Rewritten INSERT statements call the others.
+            // Patina's triggers call the first three functions. Rewritten INSERT statements call the others.
+            if trigger != nil, strcmp(second, ExpressionFunctions.raising) == 0 { return true }
             if trigger != nil, strcmp(second, ExactValues.function) == 0 || strcmp(second, Connection.guardFunction) == 0 { return true }
             if strcmp(second, KeySource.function) == 0 || strcmp(second, Self.conflictFunction) == 0 { return true }
             refusal = reason

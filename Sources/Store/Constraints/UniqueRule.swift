@@ -25,7 +25,36 @@ struct UniqueRule {
     static func collating(_ collation: String?) -> String { collation.map { " COLLATE \(quoted($0))" } ?? "" }
 
     /// A condition for the rows that have these values in the terms.
-    func matches(_ values: [String]) -> String { (zip(terms, values).map { "\($0) = \($1)" } + [predicate]).joined(separator: " AND ") }
+    func matches(_ values: [String]) -> String {
+        var conditions: [String] = zip(terms, values).map { "\($0) = \($1)" }
+        if endsInDecimalText, let term = terms.last, let value = values.last {
+            let shortest = Self.withoutTrailingZeros(value)
+            // The range lets the index find all spellings. Only a blob is above the padded text.
+            let limit = "max(\(value), \(shortest) || CASE WHEN instr(\(shortest), '.') THEN '' ELSE '.' END || '00000000000000000001')"
+            conditions[conditions.count - 1] =
+                "\(term) BETWEEN \(shortest) AND \(limit) AND \(Self.withoutTrailingZeros(term)) = \(shortest)"
+        }
+        return (conditions + [predicate]).joined(separator: " AND ")
+    }
+
+    /// PostgreSQL's `numeric` without a scale is stored as text, in which `10` and `10.00` are the same number. Only the last term is
+    /// compared in that way, because an index cannot search the terms that follow a range.
+    var endsInDecimalText: Bool {
+        guard let column = index.terms.last?.column.flatMap(table.column(id:)) else { return false }
+        return column.annotations[key: "pg.type"] == "numeric" && folded(column.type) == "numeric text"
+    }
+
+    private static func withoutTrailingZeros(_ value: String) -> String {
+        let isFraction = "instr(\(value), '.') AND NOT instr(lower(\(value)), 'e')"
+        return "CASE WHEN \(isFraction) THEN rtrim(rtrim(\(value), '0'), '.') ELSE CAST(\(value) AS TEXT) END"
+    }
+
+    /// The terms as a list of expressions that are equal for duplicates.
+    var comparedTerms: String {
+        var list = terms
+        if endsInDecimalText, let last = list.popLast() { list.append(Self.withoutTrailingZeros(last)) }
+        return list.joined(separator: ", ")
+    }
 
     /// The indexed values of a row that is not in the table. They are NULL if the row does not satisfy the predicate.
     ///
@@ -51,7 +80,7 @@ struct UniqueRule {
 
     /// Selects the values that occur more than once in a table or subquery.
     func repeatedValues(in source: String) -> String {
-        let list = terms.joined(separator: ", ")
+        let list = comparedTerms
         let condition = ([predicate] + terms.map { "\($0) IS NOT NULL" }).joined(separator: " AND ")
         return "SELECT \(list) FROM \(source) WHERE \(condition) GROUP BY \(list) HAVING count(*) > 1"
     }

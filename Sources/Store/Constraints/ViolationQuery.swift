@@ -24,7 +24,7 @@ package struct ViolationQuery: Hashable, Sendable {
             let duplicates = UniqueRule.all(of: table).map { rule in
                 query(
                     rule.index.name, rule.message,
-                    "\(rule.predicate) AND (\(rule.terms.joined(separator: ", "))) IN (\(rule.repeatedValues(in: name)))")
+                    "\(rule.predicate) AND (\(rule.comparedTerms)) IN (\(rule.repeatedValues(in: name)))")
             }
             let orphans = ForeignKeyRule.all(of: table, parents: { byID[$0] }).map { rule in
                 query(rule.constraint.name, rule.message, rule.isOrphan(parents: quoted(rule.parent.name)))

@@ -182,6 +182,9 @@ def test_definitions_concurrent_with_a_type_change(workspace: Workspace) -> None
         wait_until(lambda: error_code(place, sql) == code, 60, f"{sql} gives {code or 'no error'}")
 
     await_code(other, "SELECT 1 / count(*) FROM t")
+    # The row can arrive before the first sync ends, and a host that has never synced refuses DDL.
+    await_code(other, "CREATE TABLE synced (id int PRIMARY KEY)")
+    await_code(port, "TABLE synced")
     second.terminate(60)
     await_code(port, "ALTER TABLE t ALTER v TYPE numeric USING v + 0.5")
     first.terminate(60)

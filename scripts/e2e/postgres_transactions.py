@@ -210,7 +210,9 @@ def test_lost_counter_and_restricted_token(workspace: Workspace) -> None:
     for before in ("", "lock r; "):
         server.terminate()
         pathlib.Path(f"{server.database}-identities").unlink()
-        server.start().psql(f"{before}insert into r (v) values (0)", password=token)
+        server.start()
+        wait_until(lambda: server.psql("select 1", password=token, expect=None) == "1", PATIENCE, "the token is accepted")
+        server.psql(f"{before}insert into r (v) values (0)", password=token)
     check("42501" in server.psql("select * from r", password=token, expect=1), "the token may read")
     check_equal(server.psql("select count(*) from r", "user=admin", "secret"), "102", "the rows")
 

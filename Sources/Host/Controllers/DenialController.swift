@@ -36,7 +36,8 @@ final class DenialController: Controller {
         let holders = context.knownHosts.sortedHosts.filter { !$0.isLeftBehind && $0.keysInUse.contains(key) }
         // Hosts may share a key, and a host with a new database has had several actor IDs.
         func rank(_ host: RememberedHost) -> (Int, Int64) { (host.record.address == address ? 1 : 0, host.metAt) }
-        let actor = holders.max { rank($0) < rank($1) }?.record.actor ?? member
+        let unmet = member.flatMap { context.knownHosts.hosts[$0]?.isLeftBehind == true ? nil : $0 }
+        let actor = holders.max { rank($0) < rank($1) }?.record.actor ?? unmet
         if !isRefusal {
             reports.accepted(by: actor, key: key)
         } else if let actor {

@@ -122,7 +122,10 @@ package struct RemovalPlan {
             let users = candidates.filter { $0.isHarmed(byRevoking: key, of: host, isExplicit: request.keys.contains(key)) }.map(\.label)
             if users.isEmpty { revoked.append(key) } else { spared.append((key, Array(users.prefix(Self.listedLimit)))) }
         }
-        let accounted = seen.union(candidates.filter(\.isPresent).flatMap(\.keysInUse))
+        // A host that was met later may be the successor, which must not be suggested for removal.
+        let metAt = host?.metAt ?? 0
+        let current: [Candidate] = candidates.filter { $0.isPresent || (metAt > 0 && $0.metAt > metAt) }
+        let accounted = seen.union(current.flatMap(\.keysInUse))
         let others = admitted.filter { $0.name == host?.name && !$0.keys.allSatisfy(accounted.contains) }
         namesakes = others.compactMap { $0.member?.actor }.suffix(Self.listedLimit)
     }

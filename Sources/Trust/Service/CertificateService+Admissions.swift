@@ -73,9 +73,9 @@ extension CertificateService {
         let own = current.members.first { $0.actor == node.actor }
         let others = initialKeys.subtracting(own?.keys ?? [])
         return current.register.entries.compactMap { entry -> String? in
-            // An entry with this host's address is an earlier installation of it.
-            guard let member = entry.member, member.address != own?.address, !entry.isEphemeral, entry.keys.contains(where: others.contains)
-            else { return nil }
+            guard let member = entry.member, !entry.isEphemeral, entry.keys.contains(where: others.contains) else { return nil }
+            // An entry with this host's name and address is an earlier installation of it.
+            if member.address == own?.address, entry.name == own?.name { return nil }
             return "\(entry.label) with the actor ID \(member.actor)"
         }
     }

@@ -20,3 +20,15 @@ COMMIT;
 SELECT nextval('t_id_seq');
 -- A generated column takes no USING.
 ALTER TABLE t ALTER g TYPE int USING g::int;
+
+-- A unique key compares numerics by value.
+CREATE TABLE t (id serial PRIMARY KEY, n numeric UNIQUE, m numeric, s text UNIQUE);
+INSERT INTO t (n, m, s) VALUES (10.00, 1, '1'), (100, 1.0, '1.0');
+INSERT INTO t (n) VALUES (1), (0), (-2.5), (10.000000000000000000000001), ('NaN'), (NULL), (NULL);
+INSERT INTO t (n) VALUES (10);
+INSERT INTO t (n) VALUES ('NaN');
+UPDATE t SET n = -2.500 WHERE id = 1;
+INSERT INTO t (n) VALUES (0.0), (100.0), (1000), (-2.50) ON CONFLICT DO NOTHING RETURNING n;
+INSERT INTO t (id, n) VALUES (50, 1.0) ON CONFLICT (n) DO UPDATE SET n = excluded.n RETURNING *;
+CREATE UNIQUE INDEX ON t (m);
+ALTER TABLE t ALTER s TYPE numeric USING s::numeric;

@@ -192,6 +192,15 @@ def test_http2_resets_that_are_not_read(workspace: Workspace) -> None:
 def test_http2_compressed_headers(workspace: Workspace) -> None:
     """Unfinished and refused requests whose few bytes expand to 60 KB of headers each do not add up."""
     agent = ListeningAgent(workspace)
+    # The agent allocates about 1 MiB between opening its listeners and finishing its start, which must not count as a leak.
+    wait_until(lambda: agent.client().request("GET", "/v1/ready").status == 200, SECONDS, "the agent is ready")
+    sizes = [0]
+
+    def has_settled() -> bool:
+        sizes.append(agent.usage().heap_bytes)
+        return abs(sizes[-1] - sizes[-2]) < 64 << 10
+
+    wait_until(has_settled, SECONDS, "the heap has stopped growing", pause=1)
     # A field of 4,000 bytes enters the dynamic table, and the byte 0xBE repeats it.
     entry, repeats = b"\x40\x01a\x7f\xa1\x1e" + b"b" * 4_000, b"\xbe" * 14
     # With a window of 0, no response can be completed.

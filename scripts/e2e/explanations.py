@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from harness import Workspace, check, check_equal, run
+from support import time_limit
 
 MEETING = "scenarios/mistakes/partial-objects.toml"
 
@@ -74,6 +75,7 @@ DUTIES = (
 SEEDS = {"twin-forgets": "8"}
 
 
+@time_limit(600)
 def test_duties(workspace: Workspace) -> None:
     """Each duty is seen to be neglected by its mutant, and none in the same scenarios without one, or in a swarm."""
     for mutant, scenario, words in DUTIES:

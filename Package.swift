@@ -67,7 +67,10 @@ let package = Package(
             name: "PatinaSimMeasures", dependencies: ["PatinaProtocol", "PatinaJSON"], path: "Sources/Sim/Measures", swiftSettings: strict),
         .target(
             name: "PatinaSimScenario",
-            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaDiscovery", "PatinaTOML", "PatinaSimMeasures", "CSQLite"],
+            dependencies: [
+                "PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaDiscovery", "PatinaTOML", "PatinaSimMeasures", "PatinaSimDisk",
+                "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog", "CSQLite",
+            ],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
             name: "PatinaSimDisk", dependencies: ["PatinaCore", "PatinaStore", "CSQLite"], path: "Sources/Sim/Disk",
@@ -151,7 +154,9 @@ let package = Package(
             path: "Sources/PostgresSQL", swiftSettings: strict),
         .target(
             name: "PatinaPostgresCatalog",
-            dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaHost", "PatinaPostgresTypes", "PatinaPostgresSQL"],
+            dependencies: [
+                "PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaStore", "PatinaHost", "PatinaPostgresTypes", "PatinaPostgresSQL",
+            ],
             path: "Sources/PostgresCatalog", exclude: ["definitions.md"], swiftSettings: strict),
         .target(
             name: "PatinaPostgres",
@@ -180,7 +185,7 @@ let package = Package(
                 "PatinaProtocol", "PatinaHost", "PatinaStore", "PatinaSim", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaClient",
                 "PatinaRhai",
                 "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaRuntime", "PatinaAgent", "PatinaLive", "PatinaCommandLine",
-                "PatinaTrust", "PatinaPostgres",
+                "PatinaTrust", "PatinaPostgres", "PatinaPostgresCatalog",
                 "CCommit", "CSQLite", "CGnuTLS", "CNgtcp2", "CNghttp2", "CZstd",
             ],
             path: "Sources/patina", swiftSettings: strict),

@@ -118,7 +118,7 @@ public final class Store: TransactionOwner {
             AllowedSQL.dropModules(of: connection)
             try context.install()
             try QueryFunctions.install(on: connection)
-            if !options.simulated { try HostedFunctions.install(on: connection) }
+            if !options.simulated || options.sharedSchema.isEnabled { try HostedFunctions.install(on: connection) }
             // Connect the savepoint table now. If the first transaction did so and were interrupted, it would fail with a constructor error
             // instead of the interruption. Simulated nodes are never interrupted.
             if options.pages == nil { _ = try connection.prepareUncached(SavepointModule.enlist) }

@@ -3,7 +3,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaLive
-import PatinaPostgres
+import PatinaPostgresCatalog
 
 /// The entry point: parses the command line, runs the command, and converts errors to a message and an exit code.
 @main

@@ -7,15 +7,15 @@ import PatinaStore
 struct SimNew: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "new",
-        abstract: "Write a starter scenario for your schema, or from an example.",
+        abstract: "Write a starter scenario for your schema or migrations, or from an example.",
         discussion: """
-            For schema files, the scenario has a workload for each of the first eight tables. It passes as written, and has faults and \
-            rules in comments that you can enable. Without arguments, the command writes the example flags.
+            The scenario has a workload for each of up to eight tables. For a folder of migrations, the newest one runs during the \
+            workloads. Faults and rules are in comments that you can enable. Without arguments, the command writes the example flags.
 
             Exit codes: 0 the file was written; 2 the schema is not accepted, or the file exists.
             """)
 
-    @Argument(help: ArgumentHelp("Schema files, or folders that contain them.", valueName: "path"))
+    @Argument(help: ArgumentHelp("Schema files, folders that contain them, or one folder of SQL migrations.", valueName: "path"))
     var paths: [String] = []
 
     @Option(help: ArgumentHelp("Start from an example: \(StarterScenario.exampleNames.joined(separator: ", ")).", valueName: "name"))
@@ -24,11 +24,19 @@ struct SimNew: ParsableCommand {
     @Option(help: ArgumentHelp("The file to write. (default: scenario.toml, or the example's name with .toml)", valueName: "file"))
     var out: String?
 
+    @Option(
+        help: ArgumentHelp("The dialect of the SQL: postgres or sqlite. (default: detected for migrations, else sqlite)", valueName: "name")
+    )
+    var dialect: String?
+
     @Flag(help: "Replace the file if it exists.")
     var force = false
 
+    private var chosenDialect: SQLDialect? { dialect.flatMap(SQLDialect.init) }
+
     func validate() throws {
         if example != nil, !paths.isEmpty { throw ValidationError("--example has its own schema; omit the schema files.") }
+        if dialect != nil, chosenDialect == nil { throw ValidationError("--dialect is either postgres or sqlite.") }
         guard let missing = paths.first(where: FileAccess.isMissing) else { return }
         let hint = StarterScenario.exampleNames.contains(missing) ? " For the example, pass --example \(missing)." : ""
         throw ValidationError("There is no schema file or folder \(missing).\(hint)")
@@ -60,33 +68,64 @@ struct SimNew: ParsableCommand {
         throw Failure("there is no example \"\(name)\"\(ValidChoices(StarterScenario.exampleNames).clause)", code: 2)
     }
 
-    /// The scenario for the schema files, to be saved as `file`.
+    /// The scenario for the schema files or migrations, to be saved as `file`.
     private func text(of file: String) throws -> String {
         let name = (file.split(separator: "/").last ?? "").split(separator: ".").first.map(String.init) ?? "scenario"
         do {
-            let schema = try SchemaFiles.load(paths)
-            let probe = try SchemaProbe(schema, acceptsSeed: true)
-            guard !probe.tables.isEmpty else { throw Failure("the schema files define no table", code: 2) }
-            if probe.isSeed {
-                Output.error("note: these tables need db.schema = \"shared\"; `patina schema check` says what schema files would need")
-            }
             try PathValidation.prepare(file: file)
             let folder = FileAccess.resolve(".", besides: file)
-            let related = schema.map { SchemaFile(path: Self.path(to: $0.path, from: folder), text: $0.text) }
-            let starter = try StarterScenario(name: name, schema: related)
-            for table in starter.rejectingTables {
-                Output.error(
-                    "warning: the constraints of \(table) reject the generated values; adjust its workload, which is commented out")
-            }
+            let starter = try starterForMigrations(name, in: folder) ?? starterForFiles(name, in: folder)
+            for warning in starter.warnings { Output.error("warning: \(warning)") }
             return starter.text
         } catch let error as StoreError {
             let check = SimulationCommand.line(["schema", "check"] + paths.map(SimulationCommand.argument))
-            throw Failure("the schema is not accepted: \(error)\nFor suggested fixes, run: \(check)", code: 2)
+            throw Failure(
+                "the schema is not accepted: \(error)\nFor suggested fixes, run: \(check)\nFor PostgreSQL's SQL, pass --dialect postgres",
+                code: 2)
         } catch let failure as Failure {
             throw failure
         } catch {
             throw Failure("\(error)", code: 2)
         }
+    }
+
+    private func starterForFiles(_ name: String, in folder: String) throws -> StarterScenario {
+        let schema = try SchemaFiles.load(paths)
+        if chosenDialect != .postgres {
+            let probe = try SchemaProbe(schema, acceptsSeed: true)
+            guard !probe.tables.isEmpty else { throw Failure("the schema files define no table", code: 2) }
+            if probe.isSeed {
+                Output.error("note: these tables need db.schema = \"shared\"; `patina schema check` says what schema files would need")
+            }
+        }
+        let related = schema.map { SchemaFile(path: Self.path(to: $0.path, from: folder), text: $0.text) }
+        return try StarterScenario(name: name, schema: related, dialect: chosenDialect ?? .sqlite)
+    }
+
+    /// Nil unless the only path is a folder of migrations. Schema files may be numbered too.
+    private func starterForMigrations(_ name: String, in folder: String) throws -> StarterScenario? {
+        guard paths.count == 1, let path = paths.first, MigrationFolder.hasVersions(path) else { return nil }
+        let probe = try? SchemaProbe(SchemaFiles.load(paths), acceptsSeed: true)
+        let migrations: MigrationFolder
+        do { migrations = try MigrationFolder(path) } catch {
+            if probe?.tables.isEmpty == false { return nil }
+            throw Failure("the migrations in \(path) cannot be read: \(error.reason)", code: 2)
+        }
+        if dialect == nil, probe?.isSeed == false, !migrations.migrations.contains(where: \.isMarked) { return nil }
+        var refusals: [String] = []
+        for dialect in chosenDialect.map({ [$0] }) ?? [.postgres, .sqlite] {
+            do {
+                let starter = try StarterScenario(
+                    name: name, migrations: migrations, at: Self.path(to: path, from: folder), dialect: dialect)
+                let count = migrations.migrations.count
+                Output.line("read \(count) \(count == 1 ? "migration" : "migrations") with --dialect \(dialect)")
+                if let newest = starter.migration { Output.line("\(newest) runs during the workloads") }
+                return starter
+            } catch {
+                refusals.append("\n  with --dialect \(dialect): \(error)")
+            }
+        }
+        throw Failure("the migrations are not accepted\(refusals.joined())", code: 2)
     }
 
     /// A relative path, so that the scenario works in any checkout. An absolute path stays absolute.

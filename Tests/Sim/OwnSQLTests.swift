@@ -110,7 +110,7 @@ import Testing
             """)
         #expect(report.checks[0].detail.hasSuffix("1 row: (id = 1, a = 1000, b = 1250)"), "\(report.failures)")
         #expect(
-            report.checks[1].detail == "workload.0: 1 transactions changed data, 0 changed nothing; "
+            report.checks[1].detail == "workload.0: 1 transaction changed data, 0 changed nothing; "
                 + "workload.1: 0 transactions changed data, 1 changed nothing")
     }
 
@@ -122,11 +122,11 @@ import Testing
         #expect(report.valid && report.checks[1].detail.hasSuffix("violated a constraint"), "\(report.checks)")
     }
 
-    @Test("own SQL: a rule is not evaluated without writes, nor at rest while nodes differ")
+    @Test("own SQL: a rule is not evaluated without writes, and fails if the nodes never come to rest")
     func unevaluated() throws {
         #expect(try run(Self.harmless).checks[0].detail == "not evaluated: nothing was written")
         let result = try run(Self.insertion + Self.forever + Self.harmless).checks[0]
-        #expect(!result.isJudged && result.detail.contains("do not have the same versions"))
+        #expect(!result.valid && result.detail.contains("do not have the same versions"))
     }
 
     @Test("own SQL: nodes that crash, stand still and lose power answer again afterwards", arguments: ["crash", "pause", "power-loss"])
@@ -274,11 +274,11 @@ import Testing
         #expect(report.checks[0].detail.hasPrefix("not within 1s"), "\(report.checks)")
     }
 
-    @Test("own SQL: a workload of which nothing comes through is not said to run")
+    @Test("own SQL: a workload of which nothing comes through fails the run")
     func nothingComesThrough() throws {
         let twice = "sql = 'INSERT INTO t (id) VALUES (-1), (-1)'\n"
         let result = try run(Self.insertion + Self.workload + twice + Self.harmless).checks[1]
-        #expect(!result.isJudged && result.detail.contains("no transaction of workload.1 completed: UNIQUE constraint"), "\(result)")
+        #expect(!result.valid && result.detail.contains("no transaction of workload.1 completed: UNIQUE constraint"), "\(result)")
     }
 
     @Test("own SQL: what only looks like the clock is taken")

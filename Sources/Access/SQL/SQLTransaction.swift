@@ -87,10 +87,6 @@ package struct LeaseTerms: Sendable {
     package init(holder: String, contention: Duration) { (self.holder, self.contention) = (holder, contention) }
 }
 
-extension StoreError {
-    package static let serializationFailure = busy(message: "could not serialize access due to concurrent update")
-}
-
 /// State outside of the database that commits together with a lease. Both calls are made on the writer's thread, between other writes.
 package protocol CommitParticipant: Sendable {
     /// If it throws, the transaction is rolled back, and `finish` is not called.

@@ -26,13 +26,15 @@ private struct MigratingClient {
     let firing: Int
     var step = RandomMigration.Step(statements: [])
     var recipe: MigrationRecipe?
+    /// The statements are the scenario's own, and not generated.
+    var isScripted = false
 
     /// A number that no other transaction has.
     private var mark: Int { firing * simulation.hosts.count + host.index }
 
     mutating func choose(from source: MigrationAction.Source) throws(StoreError) {
         switch source {
-        case .statements(let statements): step.statements = statements
+        case .statements(let statements): (step.statements, isScripted) = (statements, true)
         case .random(let seed):
             let files = simulation.scenario.schema + AgentTables.ofConsul
             var migration = RandomMigration(
@@ -51,10 +53,12 @@ private struct MigratingClient {
         let (before, seen) = (store.clusterRecordRevision, store.ledger)
         let old = if let recipe { try store.declaredSchema().table(named: recipe.tableName) } else { DeclaredTable?.none }
         var unseen: [UnseenWrite] = []
-        if case .revert = recipe { unseen = simulation.agents?.migrations.unseenWrites(at: host) ?? [] }
+        if case .revert = recipe, simulation.agents != nil { unseen = host.unseenWrites }
         let outcome =
             if case .revert(let entry) = recipe {
                 try store.revertSchemaChange(entry.id)
+            } else if isScripted, simulation.scenario.origin != nil {
+                try process.withSession(at: simulation.now) { session throws(StoreError) in try session.migrate(step.statements) }
             } else {
                 try store.transact(step.statements.map { Statement($0) })
             }
@@ -73,8 +77,10 @@ private struct MigratingClient {
 
     func failed(_ error: StoreError) {
         if let recipe { simulation.agents?.migrations.failed(recipe, error, at: host) }
+        if isScripted { simulation.referee.noteRefusal(of: firing, "node:\(host.index) refused it: \(error)") }
         // A statement of the scenario that cannot be parsed would fail at every node.
-        if error.isRefusedMigration, error.detail?.kind != .syntax {
+        if error.isRefusedMigration || isScripted && simulation.scenario.origin != nil && !error.isOfStorage, error.detail?.kind != .syntax
+        {
             simulation.refuse(at: host)
         } else {
             simulation.noteFailure(of: error, at: host, "a migration")

@@ -5,7 +5,7 @@ extension ServiceCluster {
         guard let agents = simulation.agents else { return }
         agents.services = ServiceCluster(
             agents.findings, hosts: simulation.hosts, faults: simulation.faults, simulation.transport, simulation.subscribers,
-            mayDiffer: simulation.scenario.hasAbsence(beyond: .tombstones))
+            mayDiffer: simulation.scenario.hasAbsence(beyond: .tombstones), workloadServices: simulation.scenario.workloadServices)
         agents.services?.catalogueChanged = { [rules = simulation.sqlRunner] in rules?.askRules(changed: $0) }
     }
 }

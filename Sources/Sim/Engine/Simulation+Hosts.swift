@@ -59,6 +59,7 @@ extension Simulation {
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
             host.process = Process(core: core, store: store, queries: queries)
             if agents != nil { host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile) }
+            if agents != nil, sqlRunner != nil || scenario.origin != nil { host.openSession(on: store, dialect: scenario.dialect) }
             store.migrations.broker = host.process?.agent?.migration.take
             host.upSince = clock.now
             host.diskFree = clock.now

@@ -10,7 +10,7 @@ extension Simulation {
     package var settledChecks: [SimulationReport.CheckResult] {
         let settled = referee.checks.settled + exceededCounts
         guard let sqlRunner else { return settled }
-        return settled + (sqlRunner.rules.results(in: self, hasWrites: true) + sqlRunner.tally.results).filter { !$0.valid }
+        return settled + sqlRunner.rules.violations + (sqlRunner.tally.firstFailure == nil ? [] : sqlRunner.tally.results)
     }
 
     /// The metric checks whose counter already exceeds its upper bound.
@@ -63,10 +63,12 @@ extension Simulation {
             for node in nodes {
                 guard let reader = try? hosts[node].process?.store?.makeReader() else { continue }
                 defer { reader.close() }
-                if let answer = try? QueryAnswer(to: question, from: reader) { board.record(.rows(answer), of: node, to: index) }
+                if let answer = try? hosts[node].process?.answer(to: question, from: reader, at: now) {
+                    board.record(.rows(answer), of: node, to: index)
+                }
             }
             board.evaluate(index, at: clock.now)
         }
-        return board.results(in: self, hasWrites: true).first { !$0.valid }?.facts
+        return board.violations.first?.facts
     }
 }

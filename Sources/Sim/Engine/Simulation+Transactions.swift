@@ -19,7 +19,7 @@ extension Simulation {
             for node in step.nodes { changeSchema(of: hosts[node], to: step.change) }
             return
         }
-        if let client = transaction.own { clientArrives(transaction, client) } else { submit(transaction) }
+        if transaction.own != nil || transaction.request != nil { WorkloadClient(self, transaction).arrive() } else { submit(transaction) }
     }
 
     func submit(_ transaction: PlannedTransaction) {
@@ -42,6 +42,7 @@ extension Simulation {
     func scheduleCommit(at host: SimulatedHost) {
         guard !host.isAwaited, !host.waiting.isEmpty, host.process?.agent?.delaysWrites != true else { return }
         host.isAwaited = true
+        if let dialogue = host.waiting[0].dialogue { host.diskFree = max(clock.now, host.diskFree) + dialogue.remainingThink }
         timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)
     }
 
@@ -80,11 +81,12 @@ extension Simulation {
             let chunkBytes = host.settings.limits.chunkBytes
             return group.map { .success(light.transact($0, as: host.identity, wall: host.wall.nanoseconds, chunkBytes: chunkBytes)) }
         }
+        if let dialogue = group[0].dialogue { return [WorkloadClient(self, group[0]).commit(dialogue)] }
         var next = 0
         let results = store.transactTogether {
             defer { next += 1 }
-            guard next < group.count else { return nil }
-            return sqlRunner == nil ? SharedTransaction(group[next].statements) : bounded(group[next], in: store)
+            guard next < group.count, group[next].dialogue == nil else { return nil }
+            return sqlRunner == nil ? SharedTransaction(group[next].statements) : WorkloadClient(self, group[next]).bounded(in: store)
         }
         if let versionLog { for case .success(let outcome) in results where outcome.version != nil { versionLog.add(outcome.chunks) } }
         chargeSyncs(to: host)
@@ -93,8 +95,9 @@ extension Simulation {
     }
 
     private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
-        if changesSchemas, error.isRefusedForSchema { return refuse(at: host) }
-        if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
+        if transaction.own != nil, !error.isOfStorage { return WorkloadClient(self, transaction).refused(error) }
+        // A migration may add a constraint that the generated rows violate.
+        if changesSchemas, error.isRefusedForSchema || scenario.origin != nil && error.isRefusedMigration { return refuse(at: host) }
         if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
@@ -109,6 +112,7 @@ extension Simulation {
         timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
+        if transaction.isInitial { sqlRunner?.tally.wroteInitialRows() }
         if let position = outcome.position, let positions = agents?.positions,
             let request = positions.answered(with: position, wanting: transaction.confirmations, at: host)
         {

@@ -75,7 +75,7 @@ public final class StoreReader {
             try connection.execute("PRAGMA cache_size = -\(options.scale.readerCacheKiB)")
             if case .file = location { try connection.execute("PRAGMA mmap_size = \(Connection.mappedBytes)") }
             AllowedSQL.dropModules(of: connection)
-            if !options.simulated { try HostedFunctions.install(on: connection) }
+            if !options.simulated || options.sharedSchema.isEnabled { try HostedFunctions.install(on: connection) }
             tables = try QueryTables(clocks, limits: options.limits, notes: notes)
         } catch {
             connection.close()

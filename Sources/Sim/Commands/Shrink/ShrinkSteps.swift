@@ -135,13 +135,14 @@ enum ShrinkStep: String, CaseIterable {
     }
 
     private func settings(_ scenario: Scenario) -> [Scenario] {
-        [
-            Self.changed(scenario) { $0.node = NodeSettings() },
+        let defaults = scenario.needsAgents ? .agent : NodeSettings()
+        return [
+            Self.changed(scenario) { $0.node = defaults },
             Self.changed(scenario) { $0.node.membership = MembershipConfiguration() },
             Self.changed(scenario) { $0.node.broadcast = BroadcastConfiguration() },
-            Self.changed(scenario) { $0.node.sync = SyncConfiguration() },
+            Self.changed(scenario) { $0.node.sync = defaults.sync },
             Self.changed(scenario) { $0.node.limits = Limits() },
-            Self.changed(scenario) { $0.node.machine = NodeSettings.Machine() },
+            Self.changed(scenario) { $0.node.machine = defaults.machine },
             Self.changed(scenario) { $0.node.machine.uplink = nil },
             Self.changed(scenario) { $0.node.machine.downlink = nil },
         ].compactMap(\.self) + Self.removals(scenario, \.nodeOverrides)

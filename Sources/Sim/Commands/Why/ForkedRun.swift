@@ -131,7 +131,10 @@ struct ForkedRun: Hashable {
                 return Outcome(failure: verdict.valid ? nil : Failure(verdict), work: work)
             }
         }
-        return Outcome(failure: simulation.failuresAtEnd().first { $0.name == check }.map { Failure($0) }, work: spent())
+        // A rule that never ran, for example because the fork has skipped a migration, was not violated.
+        let isRule = simulation.scenario.rules.contains { $0.name == check }
+        let failure = simulation.failuresAtEnd().first { $0.name == check && (!isRule || $0.facts != nil) }
+        return Outcome(failure: failure.map { Failure($0) }, work: spent())
     }
 
     /// The check's result, if it is final. Nil if another check has the same name.
@@ -146,7 +149,10 @@ struct ForkedRun: Hashable {
         while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let pending = simulation.nextEvent() {
             if kind == .omitting, done == 0, let node = simulation.node(at: pending) {
                 let host = simulation.hosts[node]
-                for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }
+                for place in host.uncommitted.indices {
+                    host.uncommitted[place].statements = [Statement("SELECT 1")]
+                    host.uncommitted[place].dialogue = nil
+                }
             }
             simulation.process(pending)
             done += 1

@@ -2,6 +2,7 @@ import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimReport
 import PatinaSimScenario
+import PatinaStore
 
 /// For `patina sim why`, finds the concurrent writes behind a violated SQL rule, and says why one beat the other. `Merge` itself decides
 /// the winner.
@@ -49,6 +50,8 @@ struct MergeConflicts {
     private static let stampMinimum: UInt64 = 1 << 40
 
     private let scenario: Scenario
+    /// With a shared schema, changes name their tables and columns by ID.
+    private var schema: DeclaredSchema?
     /// In the order of their first write.
     private var rows: [Row] = []
     private var places: [RowName: Int] = [:]
@@ -69,6 +72,7 @@ struct MergeConflicts {
                 for chunk in chunks { record(chunk, of: commit, at: simulation.now, known: known) }
             }
         }
+        if scenario.sharesSchema { schema = simulation.hosts.lazy.compactMap { try? $0.process?.store?.declaredSchema() }.first }
     }
 
     private mutating func record(_ chunk: Chunk, of commit: RunJournal.Commit, at time: Instant, known: VersionLedger) {
@@ -109,17 +113,20 @@ struct MergeConflicts {
         var found: [(rank: Int, text: String)] = []
         for row in rows {
             let values = ((try? PackedKey.decode(row.name.key)) ?? []).map(StepDescriber.words)
+            let declared = schema?.table(id: row.name.table)
+            let table = declared?.name ?? row.name.table
             let isOffending =
-                query.contains(row.name.table.lowercased())
+                query.contains(table.lowercased())
                 && offending.contains { cells in values.allSatisfy { value in cells.contains { $0.hasSuffix(" = \(value)") } } }
-            let keys = scenario.writtenTables.first { $0.name == row.name.table }?.keys.map(\.name) ?? []
+            let keys = declared?.keyColumns.map(\.name) ?? scenario.writtenTables.first { $0.name == table }?.keys.map(\.name) ?? []
             let key = keys.count == values.count ? zip(keys, values).map { "\($0) = \($1)" } : values
-            for (column, own) in row.columns {
+            for (id, own) in row.columns {
+                let column = declared?.column(id: id)?.name ?? id
                 let writes = own + row.deletions
                 let named = writes.filter { steps.contains($0.step) }
                 guard isOffending || !named.isEmpty, let (winner, loser) = Self.conflict(among: writes, named: named) else { continue }
                 let isOfRow = winner.change.causalLength != loser.change.causalLength
-                let place = "\(row.name.table)\(isOfRow ? "" : ".\(column)") (\(key.joined(separator: ", ")))"
+                let place = "\(table)\(isOfRow ? "" : ".\(column)") (\(key.joined(separator: ", ")))"
                 let text = "\(place): \(Self.sentence(winner, beat: loser))"
                 let rank = (isOffending ? 0 : 4) + (query.contains(column.lowercased()) ? 0 : 2) + (named.isEmpty ? 1 : 0)
                 if !found.contains(where: { $0.text == text }) { found.append((rank, text)) }

@@ -12,6 +12,7 @@ struct StepDescriber {
     /// The maximum number of list items, and the maximum length of a value.
     private static let shown = 3
     private static let valueLength = 40
+    private static let migrationLength = 300
 
     init(_ run: FailingRun, _ journal: RunJournal) { (simulation, self.journal) = (run.begin(), journal) }
 
@@ -87,6 +88,10 @@ struct StepDescriber {
                 break
             }
         }
+        if case .statements(let statements)? = (strike.action as? MigrationAction)?.source {
+            let text = statements.joined(separator: "; ").split(whereSeparator: \.isWhitespace).joined(separator: " ")
+            whom += ": \(Self.cut(text, Self.migrationLength))"
+        }
         return "the fault \"\(fault.id)\" \(verb) (\(fault.kind)\(whom))"
     }
 
@@ -124,7 +129,9 @@ struct StepDescriber {
     private func filled(_ transaction: PlannedTransaction, after answer: QueryAnswer?) -> PlannedTransaction {
         var filled = transaction
         let moment = SQLWorkloadTransaction.Moment(wall: simulation.hosts[transaction.node].wall.nanoseconds, now: simulation.now)
-        if let client = transaction.own { filled.statements = client.statements(at: moment, after: answer) }
+        if let client = transaction.own {
+            filled.statements = transaction.dialogue?.statements(at: moment) ?? client.statements(at: moment, after: answer)
+        }
         return filled
     }
 
@@ -136,7 +143,7 @@ struct StepDescriber {
             return "\(simulation.scenario.label(ofWorkload: client.index)) \"\(client.workload.text)\""
                 + (parameters.isEmpty ? "" : " with \(parameters.joined(separator: ", "))")
         }
-        guard let row = transaction.rows.first else { return "a transaction" }
+        guard let row = transaction.rows.first else { return transaction.request?.summary ?? "a transaction" }
         let rows = transaction.rows.count == 1 ? "row \(row.key)" : "\(transaction.rows.count) rows"
         return "a \(row.kind == .delete ? "deletion" : "write") of \(rows) of \(simulation.workloads.tables[row.table].name)"
     }

@@ -71,6 +71,9 @@ package struct WhyCommand {
         }
         guard let failure = journal.failure else { return .holds(advice(run, others: journal.others)) }
         let rule = run.scenario.rules.first { $0.name == failure.name }
+        if rule != nil, failure.facts == nil {
+            throw ScenarioError(file: file, line: nil, message: "no event is to blame for \(failure.name), because \(failure.detail)")
+        }
         let isWhole = if case .always? = rule?.timing { true } else { false }
         let witness = Witness(rows: failure.facts?.rows ?? [], isWhole: isWhole)
         let runner = ForkRunner(
@@ -181,6 +184,7 @@ package struct WhyCommand {
         if let rule, let rows = failure.facts?.rows, !rows.isEmpty {
             explained.conflicts = MergeConflicts(run, journal).sentences(steps: findings.map(\.step), rule: rule, offending: rows)
         }
+        explained.stranded = StrandedWrites.sentences(run, journal)
         return explained
     }
 

@@ -109,7 +109,7 @@ final class MigrationChecker {
             table.id == old.id, let restored = table.columns.last, old.column(id: restored.id) == nil
         else { return }
         findings.outcome.revertedColumns += 1
-        let left = Set(unseenWrites(at: host).map(\.number))
+        let left = Set(host.unseenWrites.map(\.number))
         let settled = Set(unseen.filter { !left.contains($0.number) }.map(\.version))
         for row in rows where row.table.id == table.id && row.table.column(id: column) != nil && isIntact(row.commit) {
             guard drop.seen.isComplete(row.commit.version.actor, row.commit.version.version) || settled.contains(row.commit.version) else {
@@ -159,9 +159,10 @@ final class MigrationChecker {
 
     /// Every acknowledged row is in the table that replaced its own, or is reported. So is each value of a dropped column.
     func finish(members: [SimulatedHost]) {
-        guard heals, !rows.isEmpty, let process = members.first?.process, let schema = try? process.store?.declaredSchema() else { return }
-        let reported = members.flatMap { unseenWrites(at: $0) }
+        guard let process = members.first?.process, process.store?.acceptsDDL == true else { return }
+        let reported = members.flatMap(\.unseenWrites)
         findings.outcome.unseenWrites += UInt64(Set(reported.map(\.version)).count)
+        guard heals, !rows.isEmpty, let schema = try? process.store?.declaredSchema() else { return }
         func isReported(_ row: Row, _ version: ActorVersion, by drops: [Drop]) {
             let detail =
                 "version \(version.version) of node:\(row.commit.host) wrote row \(row.key), which the drop of "
@@ -208,10 +209,13 @@ final class MigrationChecker {
         let history = (try? process.store?.schemaHistory().entries) ?? []
         return drops.compactMap(\.changeID).contains { id in history.contains { $0.statement.hasPrefix("-- revert \(id)") } }
     }
+}
 
-    func unseenWrites(at host: SimulatedHost) -> [UnseenWrite] {
+extension SimulatedHost {
+    /// What `patina schema unseen` would list.
+    package var unseenWrites: [UnseenWrite] {
         var all: [UnseenWrite] = []
-        while let next = try? host.process?.store?.migrations.unseenWrites(after: all.last?.number ?? 0), !next.isEmpty { all += next }
+        while let next = try? process?.store?.migrations.unseenWrites(after: all.last?.number ?? 0), !next.isEmpty { all += next }
         return all
     }
 }

@@ -20,11 +20,11 @@ final class ServiceCluster: @unchecked Sendable {
 
     init(
         _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport,
-        _ subscribers: SubscriberPool, mayDiffer: Bool
+        _ subscribers: SubscriberPool, mayDiffer: Bool, workloadServices: [String]
     ) {
         (self.hosts, self.transport, self.subscribers, clock) = (hosts, transport, subscribers, findings.clock)
         machines = hosts.map { _ in HostServices(clock: findings.clock) }
-        names = Set(faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] }).sorted()
+        names = Set(faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] } + workloadServices).sorted()
         checker = ServiceChecker(findings, hosts: hosts, services: machines, mayDiffer: mayDiffer)
         let indexes = ForeignIndexes(mutant: hosts.first?.settings.machine.mutant?.ofHost)
         watchers = names.map { ServiceWatcher(of: $0, findings, indexes: indexes) }
@@ -86,13 +86,16 @@ final class ServiceCluster: @unchecked Sendable {
 
     /// Returns whether the action had an effect.
     func begin(_ action: ServiceAction, at host: SimulatedHost, firing: Int) -> Bool {
-        let instances = action.services.map(machines[host.index].instance)
-        if case .fail(let hangs) = action.change {
-            for instance in instances { instance.failures.append((firing, hangs)) }
-            return true
-        }
+        guard case .fail(let hangs) = action.change else { return request(action.change, of: action.services, at: host) }
+        for instance in action.services.map(machines[host.index].instance) { instance.failures.append((firing, hangs)) }
+        return true
+    }
+
+    /// Returns whether the host took the request.
+    func request(_ request: ServiceAction.Change, of services: [String], at host: SimulatedHost) -> Bool {
+        let instances = services.map(machines[host.index].instance)
         guard let agent = host.services, agent.takesRequests else { return false }
-        switch action.change {
+        switch request {
         case .register(let check): for instance in instances { agent.register(instance, with: check) }
         case .deregister: for instance in instances { agent.deregister(instance) }
         case .drain: for instance in instances { agent.drain(instance, true) }

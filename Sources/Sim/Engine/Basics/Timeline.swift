@@ -1,11 +1,12 @@
 import PatinaProtocol
+import PatinaSimScenario
 
 /// The current virtual time of a run. It is a class because the hosts' wall clocks share it.
 ///
 /// `Sendable` is unchecked because a simulation and its stores run on one thread.
 package final class VirtualClock: @unchecked Sendable {
     /// The wall-clock time at which every run begins: 2026-01-01T00:00:00Z.
-    static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
+    static let epochNanoseconds = Scenario.epochNanoseconds
 
     @exclusivity(unchecked) package var now = Instant.zero
 }

@@ -200,7 +200,8 @@ package struct CheckTracker {
                     facts: FailureFacts(obstacle, at: now))
             }
         } else {
-            entries[index].verdict = Verdict(valid: true, detail: "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
+            entries[index].verdict = Verdict(
+                valid: true, detail: "\(Instant.zero + (now - window.lowerBound)) after the wait began at \(window.lowerBound)")
         }
     }
 

@@ -26,11 +26,13 @@ extension Referee {
         }
     }
 
+    package func noteRefusal(of firing: Int, _ reason: String) { refusals[scenario.faults[faults.occurrences[firing].fault].id] = reason }
+
     /// An implicit check that fails if a fault had no effect, because the run then proves nothing about that fault.
     package var idleFaults: [SimulationReport.CheckResult] {
         let idle = accounts.filter(\.isIdle)
         guard !idle.isEmpty else { return [] }
-        let detail = idle.map { "\($0.id) had no effect: \($0.shortfall ?? "")" }.joined(separator: "; ")
+        let detail = idle.map { "\($0.id) had no effect: \(refusals[$0.id] ?? $0.shortfall ?? "")" }.joined(separator: "; ")
         return [SimulationReport.CheckResult(name: SimulationReport.idleFaultsCheck, valid: false, detail: detail)]
     }
 
@@ -82,7 +84,7 @@ extension Referee {
     }
 
     private func wrongRow<Cluster: ClusterView>(at node: Cluster.Observed, in cluster: Cluster) throws(UnreadableContent) -> String? {
-        for (index, table) in scenario.tables.enumerated() {
+        for (index, table) in scenario.tables.enumerated() where !scenario.migratedTables.contains(table.name) {
             // Values written by `sql` workloads do not encode write numbers.
             guard let key = table.keys.first, !scenario.sqlTables.contains(where: { $0.name == table.name }) else { continue }
             var rows: [(key: UInt64, marks: [UInt64])] = []

@@ -34,6 +34,8 @@ package final class Referee {
     private var evaluations = 0
     /// The effects of each fault firing, or nil if the engine cannot observe them.
     package var marks: FaultEffects?
+    /// Why a node last refused the statements of a fault, by the fault's ID.
+    var refusals: [String: String] = [:]
     /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?
 

@@ -14,6 +14,8 @@ package struct SQLCheckTracker: Sendable {
         case failure(String)
         /// The node is down, or failed for a reason unrelated to the query.
         case silence
+        /// The node cannot answer at present, for example because it has not received a migration yet.
+        case unable(String)
     }
 
     private struct Entry {
@@ -32,6 +34,15 @@ package struct SQLCheckTracker: Sendable {
         var isFaulty = false
         var answers: RuleAnswers?
         var facts: FailureFacts?
+        /// Why a node was last unable to answer.
+        var obstacle: String?
+
+        var violation: SimulationReport.CheckResult? {
+            guard let verdict, !verdict.valid else { return nil }
+            var result = SimulationReport.CheckResult(name: rule.name, valid: false, detail: verdict.detail)
+            (result.answers, result.facts) = (answers, facts)
+            return result
+        }
     }
 
     /// The number of rows that a failure shows, and the number of bytes of each value.
@@ -81,7 +92,10 @@ package struct SQLCheckTracker: Sendable {
     /// Until a check has begun, querying one node is not enough, because the others would count as down.
     package func hasBegun(_ rule: Int) -> Bool { entries[rule].hasBegun }
 
-    package mutating func record(_ reply: Reply, of node: Int, to rule: Int) { entries[rule].replies[node] = reply }
+    package mutating func record(_ reply: Reply, of node: Int, to rule: Int) {
+        entries[rule].replies[node] = reply
+        if case .unable(let reason) = reply { entries[rule].obstacle = "node:\(node) cannot run the query: \(reason)" }
+    }
 
     /// Evaluates a check against the latest replies.
     package mutating func evaluate(_ rule: Int, at now: Instant) {
@@ -93,10 +107,10 @@ package struct SQLCheckTracker: Sendable {
         if finding != .noReplies { entries[rule].evaluations += 1 }
         switch (entry.rule.timing, finding) {
         case (.eventually, .nothing):
-            entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after \(window.lowerBound)")
+            entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after the wait began at \(window.lowerBound)")
         case (.eventually, .offence), (.eventually, .noReplies):
             guard now >= window.upperBound else { return }
-            let facts = if case .offence(let facts) = finding { facts } else { FailureFacts("no node is live") }
+            let facts = if case .offence(let facts) = finding { facts } else { FailureFacts(entry.obstacle ?? "no node is live") }
             entries[rule].facts = facts
             let length = Quantity.print(window.upperBound - window.lowerBound)
             entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(facts.observation)")
@@ -126,7 +140,7 @@ package struct SQLCheckTracker: Sendable {
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in entry.nodes {
             switch entry.replies[node] {
-            case .silence: continue
+            case .silence, .unable: continue
             case .failure(let reason): return .failure("node:\(node) cannot run the query: \(reason)")
             case .rows(let answer): answers.append((node, answer))
             }
@@ -165,27 +179,30 @@ package struct SQLCheckTracker: Sendable {
         }
     }
 
+    /// The checks that have failed so far.
+    package var violations: [SimulationReport.CheckResult] { entries.compactMap(\.violation) }
+
     /// The results in scenario order. Call it after evaluating the checks that are due at the end.
     ///
     /// - Parameter hasWrites: true if any transaction changed a row.
     package func results(in cluster: some ClusterView, hasWrites: Bool) -> [SimulationReport.CheckResult] {
         let isAtRest = Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count <= 1
         return entries.map { entry in
-            func unevaluated(_ reason: String) -> SimulationReport.CheckResult {
-                SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: "not evaluated: \(reason)", isJudged: false)
+            // A rule that passed without running would keep a CI job green forever.
+            func neverRan(_ reason: String) -> SimulationReport.CheckResult {
+                SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: "the rule never ran: \(reason)")
             }
             if entry.rule.timing == .atRest, !isAtRest, !entry.isFaulty {
-                return unevaluated(
+                return neverRan(
                     "the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
             }
-            if let verdict = entry.verdict, !verdict.valid {
-                var result = SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: verdict.detail)
-                (result.answers, result.facts) = (entry.answers, entry.facts)
-                return result
+            if let violation = entry.violation { return violation }
+            guard entry.window != nil else { return neverRan("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
+            guard entry.evaluations > 0 else { return neverRan(entry.obstacle ?? "none of its nodes was running") }
+            guard hasWrites else {
+                return SimulationReport.CheckResult(
+                    name: entry.rule.name, valid: true, detail: "not evaluated: nothing was written", isJudged: false)
             }
-            guard entry.window != nil else { return unevaluated("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
-            guard entry.evaluations > 0 else { return unevaluated("no node could be queried") }
-            guard hasWrites else { return unevaluated("nothing was written") }
             let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.evaluations) evaluations"
             return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
         }

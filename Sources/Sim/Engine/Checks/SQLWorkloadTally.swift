@@ -6,8 +6,19 @@ import PatinaSimScenario
 /// passes only because the workload's statements failed.
 package struct SQLWorkloadTally: Sendable {
     private struct Counts {
-        var (changed, unchanged, constrained) = (0, 0, 0)
-        var firstConstraint: String?
+        let isOnce: Bool
+        var (changed, unchanged, constrained, mismatched) = (0, 0, 0, 0)
+        var lastRefusal: String?
+
+        var isIdle: Bool { changed + unchanged == 0 }
+        /// A single transaction may be meant to lose a race for a constraint.
+        var isBroken: Bool { isIdle && (mismatched > 0 || constrained > 0 && !isOnce) }
+
+        var summary: String {
+            "\(changed) \(changed == 1 ? "transaction" : "transactions") changed data, \(unchanged) changed nothing"
+                + (constrained > 0 ? ", \(constrained) violated a constraint" : "")
+                + (mismatched > 0 ? ", \(mismatched) did not match the node's schema" : "")
+        }
     }
 
     /// Indexed by workload; nil for other kinds of workload.
@@ -15,10 +26,12 @@ package struct SQLWorkloadTally: Sendable {
     private let labels: [String]
     private let changesSchemas: Bool
     private var failures = 0
+    private var lacksInitialRows: Bool
     package private(set) var firstFailure: (at: Instant, detail: String)?
 
     package init(_ scenario: Scenario) {
-        counts = scenario.workloads.map { $0.own == nil ? nil : Counts() }
+        counts = scenario.workloads.map { $0.own.map { Counts(isOnce: $0.isOnce) } }
+        lacksInitialRows = scenario.origin?.rows.isEmpty == false
         labels = scenario.workloads.indices.map(scenario.label)
         changesSchemas = scenario.sharesSchema || scenario.faults.contains { !$0.schemaFiles.isEmpty }
     }
@@ -28,15 +41,30 @@ package struct SQLWorkloadTally: Sendable {
         if changed { counts[client.index]?.changed += 1 } else { counts[client.index]?.unchanged += 1 }
     }
 
+    package mutating func wroteInitialRows() { lacksInitialRows = false }
+
     /// Records a failed statement. Constraint violations and errors caused by a schema rollout are expected, and do not fail the check.
-    package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ reason: String) {
-        if reason.contains("constraint failed") {
-            counts[client.index]?.constrained += 1
-            if counts[client.index]?.constrained == 1 { counts[client.index]?.firstConstraint = reason }
-        } else if !isOfOtherSchema(reason) {
+    package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ failure: SQLFailure) {
+        switch failure.kind {
+        case .temporary: return
+        case .constraint: counts[client.index]?.constrained += 1
+        case .missingName where changesSchemas: counts[client.index]?.mismatched += 1
+        case .missingName, .other:
             failures += 1
-            firstFailure = firstFailure ?? (now, "node:\(node) cannot run \(labels[client.index]): \(reason)")
+            firstFailure = firstFailure ?? (now, "node:\(node) cannot run \(labels[client.index]): \(failure.message)")
         }
+        counts[client.index]?.lastRefusal = failure.message
+    }
+
+    /// What the failure of its query means for a rule.
+    package func reply(to failure: SQLFailure) -> SQLCheckTracker.Reply {
+        failure.kind == .temporary || failure.kind == .missingName && changesSchemas ? .unable(failure.message) : .failure(failure.message)
+    }
+
+    /// The same as `refused`, for a client that has only SQLite's message.
+    package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ reason: String) {
+        let kind: SQLFailure.Kind = reason.contains("constraint failed") ? .constraint : isOfOtherSchema(reason) ? .missingName : .other
+        refused(client, by: node, at: now, SQLFailure(kind, reason))
     }
 
     /// True if SQLite reports a missing table or column in a scenario with schema changes.
@@ -46,21 +74,24 @@ package struct SQLWorkloadTally: Sendable {
 
     /// Empty if the scenario has no `sql` workload.
     package var results: [SimulationReport.CheckResult] {
-        let parts = counts.enumerated().compactMap { index, counts in
-            counts.map { counts in
-                "\(labels[index]): \(counts.changed) transactions changed data, \(counts.unchanged) changed nothing"
-                    + (counts.constrained > 0 ? ", \(counts.constrained) violated a constraint" : "")
-            }
+        func result(_ detail: String, valid: Bool, isJudged: Bool = true) -> [SimulationReport.CheckResult] {
+            [SimulationReport.CheckResult(name: "own SQL runs", valid: valid, detail: detail, isJudged: isJudged)]
         }
-        guard !parts.isEmpty else { return [] }
-        let failure = firstFailure.map { "\(failures) times; first at \($0.at) \($0.detail)" }
-        let (name, tally) = ("own SQL runs", parts.joined(separator: "; "))
-        if failure == nil, let idle = counts.firstIndex(where: { $0.map { $0.changed + $0.unchanged } == 0 }) {
-            let reason =
-                counts[idle]?.firstConstraint ?? "none was started, or its node was down or had a different schema, or the run ended first"
-            let detail = "not evaluated: no transaction of \(labels[idle]) completed: \(reason); \(tally)"
-            return [SimulationReport.CheckResult(name: name, valid: true, detail: detail, isJudged: false)]
+        if let firstFailure {
+            return result(
+                "\(failures == 1 ? "once," : "\(failures) times; first") at \(firstFailure.at) \(firstFailure.detail)", valid: false)
         }
-        return [SimulationReport.CheckResult(name: name, valid: failure == nil, detail: failure ?? tally)]
+        if lacksInitialRows {
+            return result("node:0 could not write the rows of the migrations halfway through the warmup; increase run.warmup", valid: false)
+        }
+        let workloads = zip(labels, counts).compactMap { label, counts in counts.map { (label: label, counts: $0) } }
+        guard !workloads.isEmpty else { return [] }
+        let tally = workloads.map { "\($0.label): \($0.counts.summary)" }.joined(separator: "; ")
+        guard let idle = workloads.first(where: \.counts.isBroken) ?? workloads.first(where: \.counts.isIdle) else {
+            return result(tally, valid: true)
+        }
+        let reason = idle.counts.lastRefusal ?? "none was started, or its node was down, or the run ended first"
+        let detail = "no transaction of \(idle.label) completed: \(reason); \(tally)"
+        return idle.counts.isBroken ? result(detail, valid: false) : result("not evaluated: \(detail)", valid: true, isJudged: false)
     }
 }

@@ -1,5 +1,6 @@
 import PatinaHost
 import PatinaProtocol
+import PatinaSimScenario
 import PatinaStore
 
 /// What a process with an agent's defaults has beside its node and its store.
@@ -10,6 +11,8 @@ final class AgentProcess {
     let controllers: [any Controller]
     /// Nil unless the scenario has services.
     var services: ServiceProcess?
+    /// Nil unless the scenario has SQL of its own.
+    var session: SQLSession?
     var schemaReader: SchemaSummaryReader
     /// The last summary, and the store's revision when it was read.
     var schema: (summary: SchemaSummary, revision: UInt64)?
@@ -63,7 +66,33 @@ final class SimulatedTokens: TokenSink, @unchecked Sendable {
     func setComplete(_ isComplete: Bool) {}
 }
 
+extension SimulatedHost {
+    func openSession(on store: Store, dialect: SQLDialect) {
+        guard let agent = process?.agent else { return }
+        let random = nodeRandom.fork("sql", UInt64(processID))
+        agent.session = SQLSession(store, dialect: dialect, identities: agent.identities, random: random) { [wall] in wall.nanoseconds }
+    }
+}
+
 extension Process {
+    /// Runs a scenario's SQL, and has the controllers publish the identity ranges that it has claimed.
+    func withSession<Result>(at now: Instant, _ body: (SQLSession) throws(StoreError) -> Result) throws(StoreError) -> Result {
+        guard let agent, let session = agent.session else { throw .closed }
+        let ranges = agent.identities.ownRanges
+        defer { if agent.identities.ownRanges != ranges { core.handle(.review, now: now) } }
+        return try body(session)
+    }
+
+    /// Runs a query in the scenario's dialect.
+    func answer(to query: Statement, from reader: StoreReader, at now: Instant, isFirstEnough: Bool = false) throws(StoreError)
+        -> QueryAnswer
+    {
+        guard agent?.session != nil else { return try QueryAnswer(to: query, from: reader, isFirstEnough: isFirstEnough) }
+        return try withSession(at: now) { session throws(StoreError) in
+            try session.answer(to: query, from: reader, isFirstEnough: isFirstEnough)
+        }
+    }
+
     var acceptsCommands: Bool { !isStopping && agent?.urgentWrites ?? 0 == 0 }
 
     /// Runs a query on committed data, through the read connection.

@@ -25,20 +25,26 @@ final class SQLRunner {
     }
 
     /// Runs a query as a client would: on committed data, through a read connection.
-    func ask(_ query: Statement, at host: SimulatedHost, within bound: InstructionLimit, isFirstEnough: Bool = false)
-        -> SQLCheckTracker.Reply
+    func answer(to query: Statement, at host: SimulatedHost, within bound: InstructionLimit, isFirstEnough: Bool = false)
+        throws(StoreError) -> QueryAnswer
     {
-        guard let process = host.process, let store = process.store else { return .silence }
-        do throws(StoreError) {
-            let reader = if let open = process.reader { open } else { try store.makeReader() }
-            process.reader = reader
-            bound.begin(on: reader.interrupter)
-            defer { bound.end(on: reader.interrupter) }
-            return .rows(try QueryAnswer(to: query, from: reader, isFirstEnough: isFirstEnough))
-        } catch {
-            let reason = stepLimit.reason(error)
-            return error.isOfStorage || tally.isOfOtherSchema(reason) ? .silence : .failure(reason)
-        }
+        guard let process = host.process, let store = process.store else { throw .closed }
+        let reader = if let open = process.reader { open } else { try store.makeReader() }
+        process.reader = reader
+        bound.begin(on: reader.interrupter)
+        defer { bound.end(on: reader.interrupter) }
+        return try process.answer(to: query, from: reader, at: clock.now, isFirstEnough: isFirstEnough)
+    }
+
+    func failure(_ error: StoreError) -> SQLFailure {
+        let reason = stepLimit.reason(error)
+        return error.isOfStorage || error.isMigrationConflict
+            ? SQLFailure(.temporary, reason) : SQLFailure(code: error.code, message: reason)
+    }
+
+    private func ask(_ query: Statement, at host: SimulatedHost, within bound: InstructionLimit) -> SQLCheckTracker.Reply {
+        guard host.isUp else { return .silence }
+        do { return .rows(try answer(to: query, at: host, within: bound)) } catch { return tally.reply(to: failure(error)) }
     }
 
     /// - Parameter changed: the only host that must be queried again, or nil for all.

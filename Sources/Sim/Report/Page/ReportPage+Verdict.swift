@@ -117,7 +117,8 @@ extension ReportPage {
             return "\(read)<p>\(who), in one transaction:</p>\(Fragment.block(own.statements.map(\.text).joined(separator: ";\n")))"
         }
         guard !workloads.isEmpty else { return "" }
-        let tables = Fragment.folded("The tables", .block(scenario.schema.map(\.text).joined(separator: "\n")))
+        let tables = Fragment.folded(
+            "The tables", .block((scenario.origin.map { $0.files + $0.migrations } ?? scenario.schema).map(\.text).joined(separator: "\n")))
         let hint =
             "A transaction reads and writes only one node’s replica, and replicas are merged later, column by column. Merging "
             + "does not enforce your invariants: one that holds in every transaction can still break after a merge. "

@@ -19,7 +19,7 @@ extension Explanation {
             <h2>The events</h2>
             <p>\(Markup.escape(outlook))</p>
             <ol id="events">
-            \(timeline.map(item).joined())</ol>\(conflictSection)
+            \(timeline.map(item).joined())</ol>\(noteSections)
             <h2>When it became likely</h2>
             <div class="charts">
             \(figure.html)\(measurements)</div>
@@ -30,9 +30,8 @@ extension Explanation {
             """
     }
 
-    private var conflictSection: String {
-        guard !conflicts.isEmpty else { return "" }
-        return "\n<h2>Why one write beat another</h2>\n" + conflicts.map { "<p>\(Markup.escape($0))</p>" }.joined()
+    private var noteSections: String {
+        notes.map { "\n<h2>\($0.title)</h2>\n" + $0.sentences.map { "<p>\(Markup.escape($0))</p>" }.joined() }.joined()
     }
 
     private func item(_ candidate: Candidate) -> String {

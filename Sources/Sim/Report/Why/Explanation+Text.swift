@@ -62,8 +62,8 @@ extension Explanation {
             lines.append("\(index + 1). \(opening(candidate)):")
             lines += candidate.findings.map { "   \(words($0))." }
         }
-        if !conflicts.isEmpty { lines += ["", "Why one write beat another:"] + conflicts.map { "   \($0)" } }
-        return lines + (candidates.isEmpty && conflicts.isEmpty ? [] : [""]) + chart + ["", costs, "reproduce with: \(reproduction)"]
+        for note in notes { lines += ["", "\(note.title):"] + note.sentences.map { "   \($0)" } }
+        return lines + (candidates.isEmpty && notes.isEmpty ? [] : [""]) + chart + ["", costs, "reproduce with: \(reproduction)"]
     }
 
     /// The time of the failure.

@@ -99,6 +99,13 @@ package struct Explanation: Hashable, Sendable {
     let reproduction: String
     /// For concurrent writes that matter to the failure, a sentence on why one beat the other.
     package var conflicts: [String] = []
+    /// A sentence for each table or column that a migration changed without seeing all writes to it.
+    package var stranded: [String] = []
+
+    /// The sections that follow the events.
+    var notes: [(title: String, sentences: [String])] {
+        [("Why one write beat another", conflicts), ("Writes that a migration did not see", stranded)].filter { !$0.1.isEmpty }
+    }
 
     /// The candidates in time order, as the text and the page show them.
     var timeline: [Candidate] { candidates.sorted { $0.step < $1.step } }
@@ -149,6 +156,7 @@ package struct Explanation: Hashable, Sendable {
                 }
             }
             writer.array("conflicts", of: conflicts) { conflict, writer in writer.value(conflict) }
+            if !stranded.isEmpty { writer.array("unseen_writes", of: stranded) { sentence, writer in writer.value(sentence) } }
             for (name, points) in [("open", open), ("calm", calm)] {
                 writer.array(name, of: points) { point, writer in
                     writer.object { writer in

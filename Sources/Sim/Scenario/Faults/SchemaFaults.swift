@@ -18,6 +18,7 @@ package struct SchemaAction: FaultAction {
 /// Runs one transaction on each of some nodes of a cluster with a shared schema.
 package struct MigrationAction: FaultAction {
     package enum Source: Sendable {
+        /// Single statements in the scenario's dialect.
         case statements([String])
         /// The statements depend on the node's schema at the time, so only their seed is planned.
         case random(seed: UInt64)
@@ -55,7 +56,8 @@ extension FaultKind {
             notLive: migrationsNotLive
         ) { planning in
             guard case .statements(let texts)? = planning.fault.values["sql"] else { return [] }
-            return planning.whole(MigrationAction(nodes: planning.nodes(), source: .statements(texts)))
+            return planning.whole(
+                MigrationAction(nodes: planning.nodes(), source: .statements(texts.flatMap(planning.scenario.dialect.statements))))
         },
         FaultKind(
             "random-ddl", "each of the nodes runs one random transaction of DDL, writes or both, in a shared schema", keys: [.select],
@@ -73,14 +75,20 @@ extension FaultKind {
 }
 
 extension Scenario {
-    /// True if the nodes share their schema, because its files need that or a fault runs DDL.
+    /// True if the nodes share their schema, because the scenario selects that, its files need it, or a fault runs DDL.
     package var sharesSchema: Bool {
-        seedsSchema
+        seedsSchema || origin != nil
             || faults.contains { fault in fault.kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == fault.kind } }
     }
 }
 
 extension Fault {
+    /// The SQL of a `ddl` fault.
+    package var script: SchemaFile? {
+        guard kind == "ddl", case .statements(let texts)? = values["sql"] else { return nil }
+        return SchemaFile(path: id, text: texts.joined(separator: "\n;"))
+    }
+
     /// The files of a `schema-change` fault.
     package var schemaFiles: [SchemaFile] {
         guard kind == "schema-change", case .statements(let texts)? = values["sql"] else { return [] }

@@ -3,7 +3,7 @@ import PatinaStore
 
 /// Changes the services of some hosts, or their backends.
 package struct ServiceAction: FaultAction {
-    package enum Check: String, CaseIterable, Sendable { case tcp, ttl, none }
+    package typealias Check = ServiceCheck
 
     package enum Change: Sendable {
         case register(Check)
@@ -55,10 +55,19 @@ extension FaultKind {
 }
 
 extension Scenario {
-    /// True if the hosts run a service registry and a catalog, because a fault or some SQL needs them.
+    /// True if the hosts run a service registry and a catalog, because a fault, a workload or some SQL needs them.
     package var runsServices: Bool {
         guard node.machine.isAgent else { return false }
         return faults.contains { fault in FaultKind.services.contains { $0.name == fault.kind } } || queriesBuiltInTables
+            || !workloadServices.isEmpty
+    }
+
+    /// The services that workloads register.
+    package var workloadServices: [String] { workloads.flatMap { $0.requests?.services ?? [] } }
+
+    /// True if the scenario uses a feature that implies an agent's defaults.
+    package var needsAgents: Bool {
+        origin != nil || workloads.contains { $0.requests != nil || $0.own?.begin != nil } || queriesBuiltInTables
     }
 
     /// The built-in tables that exist from the start, because some SQL may name them.
@@ -70,9 +79,10 @@ extension Scenario {
     /// True if a rule or a workload names the catalog, or one of Consul's tables that the schema does not declare.
     private var queriesBuiltInTables: Bool {
         let own = workloads.compactMap(\.own).flatMap { ($0.statements + [$0.read].compactMap(\.self)).map(\.sql) }
-        let texts = (rules.flatMap { [$0.query, $0.each ?? ""] } + own).map { $0.lowercased() }
-        let declared = schema.flatMap(\.tableNames).map { $0.lowercased() }
+        let texts = rules.flatMap { [$0.query, $0.each ?? ""] } + own
+        guard !texts.isEmpty else { return false }
+        let declared = (schema + faults.flatMap(\.schemaFiles)).flatMap(\.tableNames).map { $0.lowercased() }
         let names = (["__patina_services"] + AgentTables.ofConsul.flatMap(\.tableNames)).filter { !declared.contains($0) }
-        return node.machine.isAgent && texts.contains { text in names.contains { text.contains($0) } }
+        return texts.contains { SQLAnalysis($0).names.contains(where: names.contains) }
     }
 }

@@ -21,8 +21,11 @@ struct SQLAnalysis {
     /// The contents of the string literals.
     var strings: [String] { tokens.filter { $0.kind == .string }.map { scanner.name(of: $0) } }
 
+    /// The keywords and names, in lower case.
+    var names: [String] { tokens.filter { $0.kind == .word || $0.kind == .quotedName }.map { scanner.name(of: $0).lowercased() } }
+
     /// True if the statement starts like a query, unlike PRAGMA or EXPLAIN.
-    var beginsAsQuery: Bool { ["SELECT", "WITH", "VALUES"].contains(word(0)) }
+    var beginsAsQuery: Bool { ["SELECT", "WITH", "VALUES"].contains(words.first { $0 != "(" }) }
 
     /// The statement with double quotes replaced by backquotes, or nil if it has none. SQLite treats an unknown name in double quotes as a
     /// string, but reports an error for one in backquotes.

@@ -105,15 +105,29 @@ package struct QueryAnswer: Hashable, Sendable {
         while !isCut, !isFirstEnough || rows.isEmpty, let row = try cursor.next() { append(row) }
     }
 
+    init(_ returned: ReturnedRows?) {
+        columns = returned?.columns ?? []
+        for row in returned?.rows ?? [] { append(row) }
+    }
+
+    /// - Parameter convert: takes the position of a column and a value in it.
+    func converted(columns: [String], _ convert: (Int, Value) throws -> Value) rethrows -> QueryAnswer {
+        var result = self
+        (result.columns, result.rows) = (columns, try rows.map { row in try zip(columns.indices, row).map(convert) })
+        return result
+    }
+
     package mutating func append(_ row: [Value]) {
         if rows.count < Self.rowsMaximum { rows.append(row) } else { isCut = true }
     }
 }
 
 extension Scenario {
-    /// True if the scenario has SQL workloads or SQL checks.
-    package var hasCustomSQL: Bool { !rules.isEmpty || workloads.contains { $0.own != nil } }
+    /// True if the scenario has SQL workloads, SQL checks, or migrations that insert rows.
+    package var hasCustomSQL: Bool { !rules.isEmpty || workloads.contains { $0.own != nil } || origin?.rows.isEmpty == false }
 
-    /// All tables that are written: `tables`, followed by those that only `sql` workloads write.
-    package var writtenTables: [WorkloadTable] { tables + sqlTables.filter { !tables.contains($0) } }
+    /// All tables that are written: `tables`, followed by those that only `sql` workloads write, without `migratedTables`.
+    package var writtenTables: [WorkloadTable] {
+        (tables + sqlTables.filter { !tables.contains($0) }).filter { !migratedTables.contains($0.name) }
+    }
 }

@@ -1,11 +1,11 @@
 import PatinaProtocol
 import PatinaStore
 
-/// A user's SQL statement with `{name}` placeholders. Placeholders become bound parameters and are never substituted as text.
+/// A user's SQL statement with `{name}` placeholders. A placeholder stands for a value, and never for SQL text.
 package struct SQLTemplate: Hashable, Sendable {
     /// The original text, without its semicolon.
     package let text: String
-    /// With `?1`, `?2`… in place of the braces.
+    /// With `?1`, `?2`… in place of the braces, or `$1`, `$2`… in PostgreSQL's dialect.
     let sql: String
     /// The name of each parameter, such as `key`, `amount` or `read.balance`.
     let names: [String]
@@ -38,9 +38,9 @@ package struct SQLTemplate: Hashable, Sendable {
     private static let numbers: ClosedRange<Int64> = -1_000_000_000_000_000_000...1_000_000_000_000_000_000
 
     /// Splits a text into statements at semicolons.
-    static func all(in text: String) throws(Condition.ParseError) -> [SQLTemplate] {
+    static func all(in text: String, dialect: SQLDialect = .sqlite) throws(Condition.ParseError) -> [SQLTemplate] {
         let bytes = Array(text.utf8)
-        var scanner = SQLScanner(bytes)
+        var position = 0
         var templates: [SQLTemplate] = []
         var (sql, names, draws): ([UInt8], [String], [Draw]) = ([], [], [])
         var written: Range<Int>?
@@ -50,13 +50,14 @@ package struct SQLTemplate: Hashable, Sendable {
             templates.append(SQLTemplate(text: text, sql: String(decoding: sql, as: UTF8.self), names: names, draws: draws))
             (sql, names, draws, written) = ([], [], [], nil)
         }
-        while let token = scanner.next() {
-            let (start, first) = (token.range.lowerBound, bytes[token.range.lowerBound])
+        while let token = dialect.token(in: bytes, from: position) {
+            position = token.upperBound
+            let (start, first) = (token.lowerBound, bytes[token.lowerBound])
             if first == UInt8(ascii: ";") {
                 close()
                 continue
             }
-            guard !"?:@$".utf8.contains(first) else {
+            guard dialect == .sqlite ? !"?:@$".utf8.contains(first) : bytes[token].parameterNumber == nil else {
                 throw Condition.ParseError(
                     message: "write parameters in braces, such as {key} or {n: 1..100}, not as ?, :name or $name")
             }
@@ -69,12 +70,12 @@ package struct SQLTemplate: Hashable, Sendable {
                 if let draw { draws.append(draw) }
                 if !names.contains(name) { names.append(name) }
                 // The space keeps a following digit from extending the parameter number.
-                sql += "?\((names.firstIndex(of: name) ?? 0) + 1) ".utf8
-                scanner = SQLScanner(bytes, from: end + 1)
+                sql += "\(dialect == .sqlite ? "?" : " $")\((names.firstIndex(of: name) ?? 0) + 1) ".utf8
+                position = end + 1
             } else {
-                sql += bytes[token.range]
+                sql += bytes[token]
             }
-            written = (written?.lowerBound ?? start)..<scanner.position
+            written = (written?.lowerBound ?? start)..<position
         }
         close()
         return templates

@@ -6,13 +6,20 @@ package struct SQLWorkload: Hashable, Sendable {
 
     /// The query. Its first row supplies parameters to the statements, and if it returns none the client writes nothing.
     package let read: SQLTemplate?
-    /// The delay between the query and the transaction.
+    /// The delay between the query and the transaction, and between the statements of an interactive one.
     let think: ClosedRange<Duration>
     package let statements: [SQLTemplate]
     /// True if there is only one transaction, at the workload's `from`.
     package let isOnce: Bool
     /// The table that each statement writes, as spelled in the schema.
     package var targets: [String?] = []
+    /// The BEGIN statement of an interactive transaction. `statements` has neither that nor the COMMIT.
+    package var begin: String?
+    /// How many of its first statements do not need the writer.
+    var unlockedReads = 0
+
+    /// The statements as a scenario has them.
+    package var texts: [String] { begin.map { [$0] + statements.map(\.text) + ["COMMIT"] } ?? statements.map(\.text) }
 
     var templates: [SQLTemplate] { (read.map { [$0] } ?? []) + statements }
 
@@ -33,10 +40,12 @@ package final class SQLWorkloadTransaction: Sendable {
     /// The time at which a statement is sent.
     package struct Moment {
         /// The node's wall clock, in nanoseconds since 1970.
-        let wall: Int64
+        package let wall: Int64
         let now: Instant
 
         package init(wall: Int64, now: Instant) { (self.wall, self.now) = (wall, now) }
+
+        package func earlier(by time: Duration) -> Moment { Moment(wall: wall - time.nanoseconds, now: now - time) }
     }
 
     init(index: Int, workload: SQLWorkload, think: Duration, drawn: [Statement.NamedValue]) {
@@ -51,7 +60,7 @@ package final class SQLWorkloadTransaction: Sendable {
         workload.statements.map { $0.bound { value(of: $0, moment, answer) } }
     }
 
-    private func value(of name: String, _ moment: Moment, _ answer: QueryAnswer?) -> Value {
+    func value(of name: String, _ moment: Moment, _ answer: QueryAnswer?) -> Value {
         if name == "now" { return .integer(moment.wall / 1_000_000) }
         if name == "elapsed" { return .integer(moment.now.nanoseconds / 1_000_000) }
         if let known = drawn.first(where: { $0.name == name }) { return known.value }

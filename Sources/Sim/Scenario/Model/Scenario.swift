@@ -45,6 +45,13 @@ public struct Scenario: Hashable, Sendable {
     package var initialRows: [InitialRows] = []
     /// Only the shared schema accepts `schema`, so the nodes seed it from those files.
     package var seedsSchema = false
+    /// Nil unless `[schema]` selects the shared schema.
+    package var origin: SchemaOrigin?
+    /// The tables of `schema` whose columns or rows a `ddl` fault changes. The checks that find values by name skip them.
+    package var migratedTables: [String] = []
+
+    /// The wall clock at the start of a simulated run: 2026-01-01.
+    package static let epochNanoseconds: Int64 = 1_767_225_600_000_000_000
 
     public enum Seeds: Hashable, Sendable {
         case range(from: UInt64, count: Int)
@@ -134,6 +141,11 @@ public struct Workload: Hashable, Sendable {
     package var own: SQLWorkload?
     /// The name in reports and in `--set` paths, if the scenario gives one.
     package var name: String?
+    /// Set for the kinds `kv` and `register`, as `own` is for `sql`.
+    package var requests: AgentWorkload?
+
+    /// True if `kind`, `table` and `shape` describe the workload.
+    package var hasTable: Bool { own == nil && requests == nil }
 
     /// What the transactions do. Each kind that writes has a `WorkloadScript`.
     public enum Kind: String, Hashable, Sendable, CaseIterable {

@@ -46,8 +46,17 @@ extension Scenario {
             for setting in override.settings { text.line(setting.key, raw: setting.value) }
         }
         text.header("[schema]")
-        text.line("sql", raw: "[\(schema.map { TOMLText.quote($0.text) }.joined(separator: ", "))]")
+        if let origin {
+            text.line("shared", raw: "true")
+            text.line("dialect", quoted: origin.dialect.rawValue)
+        }
+        text.line("sql", raw: "[\((origin?.files ?? schema).map { TOMLText.quote($0.text) }.joined(separator: ", "))]")
         if !initialRows.isEmpty { text.line("rows", raw: "[\(initialRows.map(\.text).joined(separator: ", "))]") }
+        for migration in origin?.migrations ?? [] {
+            text.header("[[schema.migrations]]")
+            text.line("name", quoted: migration.path)
+            text.line("sql", quoted: migration.text)
+        }
         for workload in workloads { text.append(workload) }
         for fault in faults { text.append(fault) }
         for check in checks { text.append(check, faults: faults.map(\.id)) }
@@ -101,6 +110,7 @@ private struct Canonical {
         header("[[workload]]")
         if let name = workload.name { line("name", quoted: name) }
         if let own = workload.own { return body(of: workload, own) }
+        if let requests = workload.requests { return body(of: workload, requests) }
         line("kind", quoted: workload.kind.rawValue)
         line("table", quoted: workload.table)
         line("every", workload.interval)
@@ -137,12 +147,28 @@ private struct Canonical {
         }
         append(workload.keys)
         line("at", quoted: workload.at.text)
-        if let read = own.read {
-            line("read", quoted: read.text)
-            line("think", quoted: Quantity.print(own.think))
-        }
-        line("sql", raw: "[\(own.statements.map { TOMLText.quote($0.text) }.joined(separator: ", "))]")
+        if let read = own.read { line("read", quoted: read.text) }
+        if own.read != nil || own.begin != nil { line("think", quoted: Quantity.print(own.think)) }
+        line("sql", raw: FaultValue.statements(own.texts).text)
         if workload.confirmations > 0 { line("confirm", workload.confirmations) }
+    }
+
+    private mutating func body(of workload: Workload, _ requests: AgentWorkload) {
+        line("kind", quoted: requests.kind)
+        line("every", workload.interval)
+        line("from", quoted: workload.from.text)
+        line("to", quoted: workload.to.text)
+        line("at", quoted: workload.at.text)
+        switch requests {
+        case .keys(let prefix, let deletes):
+            append(workload.keys)
+            line("row", quoted: Quantity.print(bytes: workload.rowBytes))
+            line("prefix", quoted: prefix)
+            line("deletes", quoted: Quantity.print(share: deletes))
+        case .services(let names, let check):
+            line("services", raw: FaultValue.statements(names).text)
+            line("check", quoted: check.rawValue)
+        }
     }
 
     mutating func append(_ rule: SQLCheck) {

@@ -40,6 +40,8 @@ private struct ConciseForm {
 
         /// False for lines that a trial would be wasted on.
         var mayBeDefault: Bool {
+            if text == "sql = []" { return true }
+            if section == "[[schema.migrations]]" { return false }
             guard !isHeader, !section.isEmpty, !["kind", "sql", "query", "read", "each", "duration", "nodes"].contains(key) else {
                 return false
             }

@@ -1,3 +1,5 @@
+import PatinaPostgresSQL
+import PatinaPostgresTypes
 import PatinaProtocol
 import PatinaStore
 import PatinaTOML
@@ -7,26 +9,33 @@ final class SQLDryRun {
     /// Longer statements are left to the real run, which has actual parameter values.
     private static let limit = StepLimit(steps: 100_000)
 
-    private let probe: SchemaProbe
-    private let store: Store
-    private let reader: StoreReader
+    /// Ends the transaction of a trial, whose rows could make a later migration fail.
+    private static let rollback = StoreError.parameter(message: "the trial was rolled back", sql: "")
 
-    init(_ probe: SchemaProbe) throws(StoreError) {
-        var options = StoreOptions()
-        options.simulated = true
-        options.guardsTables = false
-        options.wallClock = { 0 }
-        options.identity = ActorID(high: 0, low: 1)
-        (options.sharedSchema.isEnabled, options.sharedSchema.allowsLocalConstraints) = (probe.isSeed, probe.isSeed)
-        self.probe = probe
-        store = try Store(.memory(name: StoreLocation.uniqueName("rehearsal")), options: options)
-        _ = try probe.isSeed ? store.seedSharedSchema(probe.schema) : store.applySchema(probe.schema)
-        reader = try store.makeReader()
+    let node: ScratchNode
+    private let probe: SchemaProbe
+    /// Whether the nodes of the run give defaults such as `random()` and `CURRENT_TIMESTAMP` deterministic values.
+    private let hasSeededDefaults: Bool
+
+    private var reader: StoreReader { node.reader }
+    var dialect: SQLDialect { node.session.dialect }
+
+    init(_ probe: SchemaProbe, isShared: Bool = false, origin: SchemaOrigin? = nil) throws(StoreError) {
+        (self.probe, hasSeededDefaults) = (probe, origin != nil)
+        node = try ScratchNode(probe.schema, isShared: isShared || probe.isSeed || origin != nil, dialect: origin?.dialect ?? .sqlite)
+        if let rows = origin?.rows, !rows.isEmpty { _ = try node.store.transact(rows) }
     }
 
-    deinit {
-        reader.close()
-        store.close()
+    /// - Returns: the tables that the migration writes, or whose columns it changes other than by adding some.
+    func migrate(_ script: SchemaFile) throws(ScenarioError) -> [String] {
+        let before = (try? node.store.schemaInForce().visibleTables) ?? []
+        try node.migrate(script)
+        let after = try? node.store.schemaInForce()
+        let written = dialect.statements(in: script.text).map { SQLAnalysis($0).target }
+        return before.filter { old in
+            guard let new = after?.table(named: old.name), new.id == old.id else { return true }
+            return !new.columns.starts(with: old.columns) || written.contains(old.name.lowercased())
+        }.map(\.name)
     }
 
     /// An error in the SQL, with the scenario key that contains it.
@@ -40,33 +49,48 @@ final class SQLDryRun {
 
     /// - Returns: the table that each statement writes.
     func dryRun(_ workload: SQLWorkload) throws(Problem) -> [WorkloadTable?] {
-        var columns: [String] = []
-        if let read = workload.read { columns = try self.columns(of: read.bound { _ in .null }, "read") }
-        let readable = columns.map { SQLTemplate.readPrefix + $0 }
+        var random = Random(seed: 0)
+        // PostgreSQL derives types from values, so it needs an example of each parameter.
+        let drawn = workload.draws.map { Statement.NamedValue(name: $0.name, value: $0.value(using: &random)) }
+        var results: [Statement.NamedValue]? = []
+        func example(_ name: String) -> Value {
+            let known = drawn.first { $0.name == name } ?? results?.last { SQLTemplate.readPrefix + $0.name == name }
+            return dialect == .sqlite ? .null : known?.value ?? (SQLTemplate.builtIn.contains(name) ? .integer(1) : .null)
+        }
+        if let read = workload.read { results = try columns(of: read.bound(example), "read") }
         var targets: [WorkloadTable?] = []
         for template in workload.statements {
-            for name in template.names where name.hasPrefix(SQLTemplate.readPrefix) && !readable.contains(name) {
+            let columns = results?.map(\.name) ?? []
+            let readable = columns.map { SQLTemplate.readPrefix + $0 }
+            for name in template.names where results != nil && name.hasPrefix(SQLTemplate.readPrefix) && !readable.contains(name) {
+                let (source, list) = (workload.begin == nil ? "read" : "the earlier results", columns.joined(separator: ", "))
                 throw Problem(
-                    key: "sql", message: "{\(name)}: the columns of read are \(columns.joined(separator: ", ")); use AS to name a column",
+                    key: "sql", message: "{\(name)}: the columns of \(source) are \(list.isEmpty ? "none" : list); use AS to name a column",
                     suggestion: Spelling.nearest(to: name, among: readable))
             }
-            let statement = template.bound { _ in .null }
+            let statement = template.bound(example)
             do throws(StoreError) {
-                try transact(statement)
+                let returned = try describe(statement)
+                if workload.begin != nil { results? += returned }
             } catch {
-                if !Self.dependsOnValues(error) { throw Problem(key: "sql", message: "\(error), in: \(template.text)") }
+                if !dependsOnValues(error) { throw Problem(key: "sql", message: "\(error), in: \(template.text)") }
+                // Its columns are unknown.
+                if workload.begin != nil { results = nil }
             }
-            try demandColumns(in: statement.sql, "sql") { sql throws(StoreError) in try transact(Statement(sql, statement.parameters)) }
             let words = SQLAnalysis(template.sql)
             let table = probe.tables.first { $0.lowercased() == words.target }
-            if let table, let named = words.insertedColumns { try demandFixedDefaults(of: table, besides: named) }
             targets.append(table.flatMap(probe.shape))
+            guard dialect == .sqlite else { continue }
+            try demandColumns(in: statement.sql, "sql") { sql throws(StoreError) in _ = try describe(Statement(sql, statement.parameters)) }
+            if !hasSeededDefaults, let table = table ?? words.target, let named = words.insertedColumns {
+                try demandFixedDefaults(of: table, besides: named)
+            }
         }
         return targets
     }
 
     func dryRun(_ rule: SQLCheck) throws(Problem) {
-        let columns = try columns(of: rule.question, rule.isClusterWide ? "each" : "query")
+        let columns = try columns(of: rule.question, rule.isClusterWide ? "each" : "query").map(\.name)
         guard rule.isClusterWide else { return }
         func ask(_ query: String) throws(StoreError) {
             var rule = rule
@@ -85,14 +109,16 @@ final class SQLDryRun {
     }
 
     /// Whether a workload of these statements is valid, and can insert and then update a row without violating a constraint.
-    func accepts(_ sql: String) -> Bool {
-        guard let templates = try? SQLTemplate.all(in: sql), templates.allSatisfy({ SQLAnalysis($0.sql).nondeterminism == nil }),
+    ///
+    /// - Parameter keepsRows: leaves the rows for the tables that refer to them.
+    func accepts(_ sql: String, keepsRows: Bool = false) -> Bool {
+        guard let templates = try? SQLTemplate.all(in: sql, dialect: dialect),
+            dialect == .postgres || templates.allSatisfy({ SQLAnalysis($0.sql).nondeterminism == nil }),
             (try? dryRun(SQLWorkload(read: nil, think: .zero ... .zero, statements: templates, isOnce: false))) != nil
         else { return false }
         let trials: [(key: Int64, id: Int64)] = [(1, 1), (1, 2), (19, 1_000)]
-        return trials.allSatisfy { key, id in
-            templates.allSatisfy { template in (try? transact(template.bound { .integer($0 == "key" ? key : id) })) != nil }
-        }
+        let statements = trials.flatMap { key, id in templates.map { $0.bound { .integer($0 == "key" ? key : id) } } }
+        return (try? transact(statements, commits: keepsRows)) != nil
     }
 
     /// The columns that an INSERT must name: they are NOT NULL without a default, or their default is not deterministic.
@@ -108,9 +134,30 @@ final class SQLDryRun {
         }
     }
 
-    private func transact(_ statement: Statement) throws(StoreError) {
-        var only: SharedTransaction? = Self.limit.makeBound().transaction([statement], in: store)
-        for result in store.transactTogether(next: { only.take() }) { _ = try result.get() }
+    /// - Returns: the columns of the last result.
+    private func transact(_ statements: [Statement], commits: Bool = false) throws(StoreError) -> [String] {
+        var columns: [String] = []
+        do throws(StoreError) {
+            _ = try node.session.transact(within: Self.limit.makeBound()) { run in
+                for statement in statements { columns = try run(statement).columns }
+                if !commits { throw Self.rollback }
+            }
+        } catch {
+            if error != Self.rollback { throw error }
+        }
+        return columns
+    }
+
+    /// The columns of a statement's result, each with an example of its values.
+    private func describe(_ statement: Statement, isQuery: Bool = false) throws(StoreError) -> [Statement.NamedValue] {
+        guard dialect == .postgres else {
+            return try (isQuery ? reader.prepare(statement).columns : transact([statement])).map { .init(name: $0, value: .null) }
+        }
+        let translated = try node.session.describe(statement)
+        if isQuery, translated?.writes != false { throw .notReadOnly }
+        return (translated?.columns ?? []).map {
+            Statement.NamedValue(name: $0.name, value: [.integer, .float, .numeric].contains($0.type.kind) ? .integer(1) : .null)
+        }
     }
 
     /// Rejects unknown double-quoted names. SQLite would treat them as strings, and the check would pass vacuously.
@@ -124,19 +171,22 @@ final class SQLDryRun {
         }
     }
 
-    private func columns(of query: Statement, _ key: String) throws(Problem) -> [String] {
-        let columns: [String]
+    private func columns(of query: Statement, _ key: String) throws(Problem) -> [Statement.NamedValue] {
+        let columns: [Statement.NamedValue]
         do throws(StoreError) {
-            columns = try reader.prepare(query).columns
+            columns = try describe(query, isQuery: true)
         } catch {
             throw Problem(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
         }
+        guard dialect == .sqlite else { return columns }
         try demandColumns(in: query.sql, key) { sql throws(StoreError) in _ = try reader.prepare(Statement(sql, query.parameters)) }
         return columns
     }
 
-    /// True if the statement is valid, and failed only because NULL was bound to its parameters.
-    private static func dependsOnValues(_ error: StoreError) -> Bool {
+    /// True if the statement is valid, and failed only because of the values of its parameters.
+    private func dependsOnValues(_ error: StoreError) -> Bool {
+        guard dialect == .sqlite else { return error.code == .datatypeMismatch }
+        if error.code == .constraintFailed { return true }
         guard case .sqlite(let code, let message, _) = error else { return error == .interrupted }
         return code & 0xFF != 1 || !message.hasPrefix("no such") && message.lowercased().contains("json")
     }
@@ -153,42 +203,6 @@ final class SQLDryRun {
                 key: "sql",
                 message: "\(table).\(column) would take its default, and \(what) is not deterministic; give it a value: \(instead)",
                 isFinal: true)
-        }
-    }
-}
-
-extension ScenarioReader {
-    /// Validates all SQL against the initial schema or that of some fault, and records the tables that it writes.
-    func dryRun(_ scenario: inout Scenario, _ probes: inout [SchemaProbe]) throws(ScenarioError) {
-        guard scenario.hasCustomSQL else { return }
-        var stages: [SQLDryRun] = []
-        for schema in [scenario.schema] + scenario.faults.map(\.schemaFiles) where !schema.isEmpty {
-            do throws(StoreError) {
-                stages.append(try SQLDryRun(try probe(schema + scenario.builtInTables(beside: schema), &probes)))
-            } catch {
-                throw top.error("schema", "the schema is refused: \(error)")
-            }
-        }
-        func attempt<T>(at path: [PathStep], _ body: (SQLDryRun) throws(SQLDryRun.Problem) -> T) throws(ScenarioError) -> T {
-            var (results, problems): ([T], [SQLDryRun.Problem]) = ([], [])
-            for stage in stages {
-                do throws(SQLDryRun.Problem) { results.append(try body(stage)) } catch { problems.append(error) }
-            }
-            let decisive = problems.first(where: \.isFinal)
-            if decisive == nil, let result = results.first { return result }
-            let problem = decisive ?? problems[0]
-            throw source.error(at: path + [.key(problem.key)], problem.message, suggestion: problem.suggestion)
-        }
-        for (index, workload) in scenario.workloads.enumerated() {
-            guard let own = workload.own else { continue }
-            let targets = try attempt(at: [.key("workload"), .index(index)]) { stage throws(SQLDryRun.Problem) in
-                try stage.dryRun(own)
-            }
-            scenario.workloads[index].own?.targets = targets.map { $0?.name }
-            for case let table? in targets where !scenario.sqlTables.contains(table) { scenario.sqlTables.append(table) }
-        }
-        for (table, rule) in zip(try checkTables().filter(Self.isRule), scenario.rules) {
-            try attempt(at: table.path) { stage throws(SQLDryRun.Problem) in try stage.dryRun(rule) }
         }
     }
 }

@@ -49,7 +49,7 @@ extension ScenarioReader {
                 scenario.sqlTables.append(try readShape(of: name, AgentTables.ofConsul, at: [.key("fault")], &probes))
             }
         }
-        guard !faults.isEmpty else { return }
+        guard !faults.isEmpty || scenario.workloads.contains(where: { $0.requests != nil }) else { return }
         for table in AgentTables.all where !scenario.sqlTables.contains(where: { $0.name == table.name }) {
             scenario.sqlTables.append(try readShape(of: table.name, AgentTables.all.map(\.file), at: [.key("fault")], &probes))
         }

@@ -5,7 +5,7 @@ import PatinaTOML
 extension ScenarioReader {
     private static let commonFaultKeys = ["id", "kind", "at", "every", "from", "to", "for"]
 
-    func readFaults() throws(ScenarioError) -> [Fault] {
+    func readFaults(migrations: MigrationFolder?) throws(ScenarioError) -> [Fault] {
         var faults: [Fault] = []
         let kinds = FaultKind.all.map(\.name)
         // The valid keys depend on the kind.
@@ -30,7 +30,7 @@ extension ScenarioReader {
             }
             faults.append(
                 Fault(
-                    id: id, kind: name, values: try readValues(of: kind, table), timing: try readTiming(table),
+                    id: id, kind: name, values: try readValues(of: kind, table, migrations), timing: try readTiming(table),
                     length: try readLength(of: kind, table)))
         }
         return faults
@@ -42,7 +42,7 @@ extension ScenarioReader {
         if scenario.seedsSchema, scenario.sharesVersions {
             throw top.error("schema", "these tables need the shared schema, which topology.real_stores and preloaded rows do not support")
         }
-        let user = scenario.seedsSchema ? "these tables" : "ddl and random-ddl"
+        let user = scenario.seedsSchema || scenario.origin != nil ? "these tables" : "ddl and random-ddl"
         let reason = "applies schema files, which the shared schema of \(user) ignores: use a fault of kind ddl instead"
         if let index = scenario.faults.firstIndex(where: { !$0.schemaFiles.isEmpty }) {
             throw source.error(at: [.key("fault"), .index(index), .key("kind")], "a fault of kind schema-change \(reason)")
@@ -63,14 +63,15 @@ extension ScenarioReader {
 
     // MARK: Keys of a kind
 
-    private func readValues(of kind: FaultKind, _ table: TableReader) throws(ScenarioError) -> FaultValues {
-        let allowed = Self.commonFaultKeys + kind.keys.map(\.name)
+    private func readValues(of kind: FaultKind, _ table: TableReader, _ migrations: MigrationFolder?) throws(ScenarioError) -> FaultValues {
+        let allowed = Self.commonFaultKeys + kind.keys.map(\.name) + (kind.name == "ddl" ? ["migration"] : [])
         for key in table.keys where !allowed.contains(key) {
             throw table.error(key, "a fault of kind \(kind.name) has no \(key)", unknown: key, among: allowed)
         }
         var entries: [FaultValues.Entry] = []
         for key in kind.keys {
-            guard let value = try readValue(of: key, table) ?? key.fallback else {
+            let migration = key.name == "sql" ? try readMigration(of: table, in: migrations) : nil
+            guard let value = try readValue(of: key, table) ?? migration ?? key.fallback else {
                 throw table.error(nil, "a fault of kind \(kind.name) needs \(key.name): \(key.summary)")
             }
             entries.append(FaultValues.Entry(key: key.name, value: value))

@@ -2,7 +2,7 @@
 extension ScenarioReader {
     /// Rejects a pause of a table that no workload writes, because it would test nothing.
     func validatePauses(of scenario: Scenario) throws(ScenarioError) {
-        let names = scenario.writtenTables.map(\.name)
+        let names = scenario.writtenTables.map(\.name) + scenario.migratedTables
         for (index, fault) in scenario.faults.enumerated() {
             for name in fault.pausedTables where !names.contains(name) {
                 throw source.error(

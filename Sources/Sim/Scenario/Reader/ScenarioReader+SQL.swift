@@ -15,12 +15,33 @@ extension ScenarioReader {
         for key in ["rate", "every", "from", "to"] where isOnce && table[key] != nil {
             throw table.error(key, "once sets the time of a single transaction, so \(key) cannot be used with it")
         }
-        let statements = try templates("sql", of: table)
+        let dialect = try readDialect()
+        var statements = try templates("sql", of: table)
+        var begin: String?
+        if let first = statements.first, let last = statements.last, dialect.begins(first.sql), dialect.commits(last.sql) {
+            (begin, statements) = (first.text, statements.dropFirst().dropLast())
+        }
+        guard !statements.contains(where: { dialect.begins($0.sql) || dialect.commits($0.sql) }) else {
+            throw table.error("sql", "sql is one transaction: it either starts with BEGIN and ends with COMMIT, or has neither")
+        }
         guard !statements.isEmpty else { throw table.error(nil, "a workload of kind sql needs sql: the statements of its transaction") }
         let read = try query("read", of: table)
-        if read == nil, table["think"] != nil { throw table.error("think", "think is the time between read and sql, and there is no read") }
-        let workload = SQLWorkload(
+        if read == nil, begin == nil, table["think"] != nil {
+            throw table.error("think", "think is the pause after read or between BEGIN and COMMIT, and there is no read or BEGIN")
+        }
+        var workload = SQLWorkload(
             read: read, think: try table.durationRange("think") ?? .zero ... .zero, statements: statements, isOnce: isOnce)
+        if let begin {
+            let locking = [
+                "INSERT", "UPDATE", "DELETE", "SHARE", "NEXTVAL", "PG_ADVISORY_XACT_LOCK", "IMMEDIATE", "EXCLUSIVE", "REPEATABLE",
+                "SERIALIZABLE",
+            ]
+            func locks(_ sql: String) -> Bool { dialect.words(in: sql).contains(where: locking.contains) }
+            let reads = statements.prefix {
+                (SQLAnalysis($0.sql).beginsAsQuery || dialect.words(in: $0.sql).first == "SET") && !locks($0.sql)
+            }
+            (workload.begin, workload.unlockedReads) = (begin, locks(begin) ? 0 : reads.count)
+        }
         if let read { try validateNames(in: read, of: workload, "read", table) }
         for statement in statements { try validateNames(in: statement, of: workload, "sql", table) }
         return workload
@@ -32,7 +53,7 @@ extension ScenarioReader {
         let known = SQLTemplate.builtIn + workload.draws.map(\.name)
         for name in template.names {
             if name.hasPrefix(SQLTemplate.readPrefix) {
-                guard key == "sql", workload.read != nil else {
+                guard key == "sql", workload.read != nil || workload.begin != nil else {
                     throw table.error(key, "{\(name)} refers to a column of the read query, but no read query runs before this statement")
                 }
             } else if !known.contains(name) {
@@ -53,10 +74,14 @@ extension ScenarioReader {
 
     private func templates(_ key: String, of table: TableReader) throws(ScenarioError) -> [SQLTemplate] {
         var templates: [SQLTemplate] = []
+        // The query of a cluster-wide rule runs on no node.
+        let dialect = key == "query" && table["each"] != nil ? .sqlite : try readDialect()
         for text in try table.strings(key) ?? [] {
-            do throws(Condition.ParseError) { templates += try SQLTemplate.all(in: text) } catch { throw table.error(key, error.message) }
+            do throws(Condition.ParseError) { templates += try SQLTemplate.all(in: text, dialect: dialect) } catch {
+                throw table.error(key, error.message)
+            }
         }
-        for template in templates {
+        for template in templates where dialect == .sqlite {
             guard let (what, instead) = SQLAnalysis(template.sql).nondeterminism else { continue }
             throw table.error(key, "\(what) is not deterministic, so a seed would not reproduce the run; \(instead)")
         }

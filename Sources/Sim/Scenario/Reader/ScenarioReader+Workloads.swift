@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaTOML
 
@@ -12,8 +13,9 @@ extension ScenarioReader {
 
     func readWorkloads() throws(ScenarioError) -> [Workload] {
         var workloads: [Workload] = []
-        for table in try top.tables("workload", allowed: Self.workloadKeys + Self.sqlWorkloadKeys) {
-            let (kind, own) = try readKind(table)
+        for table in try top.tables("workload", allowed: Self.workloadKeys + Self.sqlWorkloadKeys + Self.requestKeys) {
+            let requests = try readRequests(table)
+            let (kind, own) = requests == nil ? try readKind(table) : (.upsert, nil)
             let once = try anchor("once", of: table)
             let every = try table.duration("every")
             let rate = try table.quantity("rate", like: "\"200/s\"") { Quantity.interval(rate: $0) }
@@ -27,7 +29,8 @@ extension ScenarioReader {
             }
             let at = table["at"] == .string("any") ? .all : try selector("at", of: table, fixed: true) ?? .all
             var workload = Workload(
-                kind: kind, table: try table.string("table") ?? (own == nil ? kind.defaultTable : ""), interval: interval,
+                kind: kind, table: try table.string("table") ?? (own == nil && requests == nil ? kind.defaultTable : ""),
+                interval: interval,
                 keys: try readKeys(table, of: kind), at: at,
                 from: try anchor("from", of: table) ?? once ?? TimeAnchor(.warmup),
                 to: try anchor("to", of: table) ?? TimeAnchor(once == nil ? .heal : .end),
@@ -35,7 +38,7 @@ extension ScenarioReader {
                 columns: try table.choice("columns", Workload.Columns.self) ?? .all,
                 schema: try table.string("schema"), query: try table.string("query"),
                 confirmations: try table.integer("confirm", in: 0...10_000) ?? 0, isPreloaded: try table.boolean("preloaded") ?? false,
-                isInTurn: try table.boolean("in_turn") ?? false, own: own, name: try readName(table, after: workloads))
+                isInTurn: try table.boolean("in_turn") ?? false, own: own, name: try readName(table, after: workloads), requests: requests)
             workload.pool = try readPool(table, of: workload)
             guard workload.rowBytes <= 1_048_576 else { throw table.error("row", "a row may have at most 1MiB") }
             guard workload.rows * workload.rowBytes <= 268_435_456 else {
@@ -45,6 +48,31 @@ extension ScenarioReader {
             workloads.append(workload)
         }
         return workloads
+    }
+
+    private static let requestKeys = ["prefix", "deletes", "services", "check"]
+
+    /// Nil for the kinds other than `kv` and `register`.
+    private func readRequests(_ table: TableReader) throws(ScenarioError) -> AgentWorkload? {
+        let common = ["kind", "name", "rate", "every", "at", "from", "to"]
+        switch try table.string("kind") {
+        case AgentWorkload.keysKind:
+            try table.requireKeys(among: common + ["keys", "row", "prefix", "deletes"])
+            guard try table.bytes("row") ?? 0 <= KeyValueTable.valueBytes else {
+                throw table.error("row", "a value may have at most \(Quantity.print(bytes: KeyValueTable.valueBytes))")
+            }
+            return .keys(prefix: try table.string("prefix") ?? "app/", deletes: try table.share("deletes") ?? 0)
+        case AgentWorkload.servicesKind:
+            try table.requireKeys(among: common + ["services", "check"])
+            let names = try table.strings("services") ?? ["web"]
+            guard !names.isEmpty, !names.contains("") else {
+                throw table.error("services", "services is a list of names, such as [\"web\"]")
+            }
+            return .services(names, check: try table.choice("check", ServiceCheck.self) ?? ServiceCheck.none)
+        default:
+            for key in Self.requestKeys where table[key] != nil { throw table.error(key, "\(key) needs a workload of kind kv or register") }
+            return nil
+        }
     }
 
     private func readName(_ table: TableReader, after earlier: [Workload]) throws(ScenarioError) -> String? {
@@ -58,7 +86,7 @@ extension ScenarioReader {
     }
 
     private func readKind(_ table: TableReader) throws(ScenarioError) -> (Workload.Kind, SQLWorkload?) {
-        let words = Workload.Kind.allCases.map(\.rawValue) + [SQLWorkload.kind]
+        let words = Workload.Kind.allCases.map(\.rawValue) + [SQLWorkload.kind, AgentWorkload.keysKind, AgentWorkload.servicesKind]
         let kinds = words.map { "\"\($0)\"" }.joined(separator: ", ")
         guard let word = try table.string("kind") else { throw table.error(nil, "a workload needs a kind: one of \(kinds)") }
         if word == SQLWorkload.kind { return (.upsert, try readSQLWorkload(table)) }
@@ -95,7 +123,7 @@ extension ScenarioReader {
     private func readPool(_ table: TableReader, of workload: Workload) throws(ScenarioError) -> Workload.Pool? {
         guard let word = try table.table("keys", allowed: ["dist", "n", "s"])?.string("dist"), let pool = Workload.Pool(rawValue: word)
         else { return nil }
-        guard workload.own == nil, workload.kind == .upsert || (workload.kind == .delete && pool == .existing) else {
+        guard workload.hasTable, workload.kind == .upsert || (workload.kind == .delete && pool == .existing) else {
             throw table.error("keys", "only workloads of kind upsert\(pool == .new ? "" : " and delete") have \(word) keys")
         }
         return pool
@@ -126,7 +154,7 @@ extension ScenarioReader {
 
     /// Rejects workloads that would interfere with each other.
     func validateTogether(_ scenario: Scenario) throws(ScenarioError) {
-        for (index, workload) in scenario.workloads.enumerated() where workload.own == nil {
+        for (index, workload) in scenario.workloads.enumerated() where workload.hasTable {
             let path: [PathStep] = [.key("workload"), .index(index)]
             let shape = scenario.tables[workload.shape]
             switch workload.kind {

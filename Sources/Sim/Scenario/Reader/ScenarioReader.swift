@@ -77,14 +77,16 @@ package struct ScenarioReader {
         let about = try top.requiredString("about")
         let run = try readRun()
         let topology = try readTopology()
-        let faults = try readFaults()
+        let folder = try readMigrationFolder()
+        let faults = try readFaults(migrations: folder)
         let links = try readLinks(in: topology)
-        let node: NodeSettings
-        if let value = top["node"] { node = try NodeKey.read(value, at: top.path(of: "node"), in: source) } else { node = NodeSettings() }
+        let node = try readNode(impliesAgents: false)
         let overrides = try readNodeOverrides(node)
         var workloads = try readWorkloads()
         try applyLoad(to: &workloads)
-        let schema = try readSchema(for: workloads)
+        var schema = try readSchema(for: workloads)
+        var origin = try readOrigin(schema, folder)
+        do { schema = try origin?.build() ?? schema } catch { throw top.error("schema", "the schema is refused: \(error)") }
         var probes: [SchemaProbe] = []
         var tables = try readTables(schema, faults, &workloads, &probes)
         let initialRows = try readInitialRows(schema, &tables, &probes)
@@ -94,6 +96,8 @@ package struct ScenarioReader {
             checks: try readChecks(), rules: try readRules(), chaos: try readChaos(), swarm: try readSwarm(), tables: tables,
             file: source.file, probe: probes.first { $0.schema == schema })
         (scenario.initialRows, scenario.seedsSchema) = (initialRows, (try? SchemaSeed(schema)) != nil)
+        scenario.origin = origin
+        if scenario.needsAgents, !node.machine.isAgent { scenario.node = try readNode(impliesAgents: true) }
         try dryRun(&scenario, &probes)
         try validate(scenario)
         try validateTogether(scenario)
@@ -102,6 +106,19 @@ package struct ScenarioReader {
         try validateSharedSchema(scenario)
         try validateLatestWriteWins(scenario, &probes)
         return scenario
+    }
+
+    private func readNode(impliesAgents: Bool) throws(ScenarioError) -> NodeSettings {
+        var value = top["node"] ?? .table([])
+        if impliesAgents, case .table(let entries) = value {
+            guard !entries.contains(where: { $0.key == NodeKey.defaultsKey }) else {
+                throw source.error(
+                    at: [.key("node"), .key(NodeKey.defaultsKey)],
+                    "the shared schema, interactive transactions, services and keys need \(NodeKey.defaultsKey) = \"agent\"")
+            }
+            value = .table(entries + [.init(key: NodeKey.defaultsKey, value: .string("agent"))])
+        }
+        return try NodeKey.read(value, at: top.path(of: "node"), in: source)
     }
 
     // MARK: [run]
@@ -146,13 +163,18 @@ package struct ScenarioReader {
 
     // MARK: [schema]
 
-    static let schemaKeys = ["files", "sql", "rows"]
+    static let schemaKeys = ["files", "sql", "rows", "shared", "dialect", "migrations", "until"]
 
     private func readSchema(for workloads: [Workload]) throws(ScenarioError) -> [SchemaFile] {
         var files: [SchemaFile]
-        if let table = try top.table("schema", allowed: Self.schemaKeys), table.keys != ["rows"] {
+        if let table = try top.table("schema", allowed: Self.schemaKeys),
+            ![["rows"], ["shared"], ["rows", "shared"]].contains(table.keys.sorted())
+        {
             files = try readSchemaFiles(table)
-            guard !files.isEmpty else { throw table.error(nil, "[schema] names neither files nor sql") }
+            // A shared schema may start without tables.
+            guard !files.isEmpty || table.keys.contains(where: ["migrations", "dialect", "shared"].contains) else {
+                throw table.error(nil, "[schema] names neither files nor sql nor migrations")
+            }
         } else {
             files = [SchemaFile(path: "built-in", text: Scenario.builtInSchema)]
             if workloads.contains(where: { $0.kind == .counter }) {
@@ -188,7 +210,7 @@ package struct ScenarioReader {
         _ schema: [SchemaFile], _ faults: [Fault], _ workloads: inout [Workload], _ probes: inout [SchemaProbe]
     ) throws(ScenarioError) -> [WorkloadTable] {
         var shapes: [WorkloadTable] = []
-        for index in workloads.indices where workloads[index].own == nil {
+        for index in workloads.indices where workloads[index].hasTable {
             let path: [PathStep] = [.key("workload"), .index(index)]
             var files = schema
             if let id = workloads[index].schema {

@@ -3,66 +3,90 @@ import PatinaTOML
 /// The commented scenario that `patina sim new` writes. It passes as written, and has faults and rules to enable.
 package struct StarterScenario: Sendable {
     let name: String
-    let about: String
+    var about: String
     /// The sections `[schema]` and `[[workload]]`.
-    let application: String
+    var application: String
     /// The `[[check]]` sections for the application's invariants.
     let rules: String
-    /// The tables whose constraints reject the generated values. Their workloads are comments.
-    package var rejectingTables: [String] = []
+    /// What the user has to adjust.
+    package var warnings: [String] = []
+    /// The name of the migration that runs during the workloads.
+    package var migration: String?
+
+    private var migrationSections: String {
+        guard let migration else { return "" }
+        return """
+            # The run starts with the earlier migrations. Enable the partition below to test whether this one is safe during it.
+            [[fault]]
+            id = "migration"
+            kind = "ddl"
+            migration = \(TOMLText.quote(migration))
+            select = "node:0"
+            at = "3s"
+
+            # No write may be stranded in a table or column that the migration drops or converts.
+            [[check]]
+            metric = "host.unseen_writes"
+            at_most = 0
+
+
+            """
+    }
 
     package var text: String {
-        """
-        # Run this file with "patina sim run FILE". "patina sim show FILE" prints it with all defaults.
-        format = 1
-        name = \(TOMLText.quote(name))
-        about = \(TOMLText.quote(about))
+        // A migration waits 2 seconds for the hosts that it cannot reach, so the partition must last longer.
+        let (duration, drain, partition) = migration == nil ? ("8s", "4s", "1500ms") : ("16s", "9s", "4s")
+        return """
+            # Run this file with "patina sim run FILE". "patina sim show FILE" prints it with all defaults.
+            format = 1
+            name = \(TOMLText.quote(name))
+            about = \(TOMLText.quote(about))
 
-        [run]
-        duration = "8s"
-        warmup = "1s"  # The cluster forms. Then the workloads start.
-        drain = "4s"   # At the end there are no writes or faults, so that the nodes can converge.
+            [run]
+            duration = "\(duration)"
+            warmup = "1s"  # The cluster forms. Then the workloads start.
+            drain = "\(drain)"   # At the end there are no writes or faults, so that the nodes can converge.
 
-        [topology]
-        nodes = 3
-        join = { via = "first", over = "100ms" }
+            [topology]
+            nodes = 3
+            join = { via = "first", over = "100ms" }
 
-        [[link]]
-        latency = "2ms..10ms"
+            [[link]]
+            latency = "2ms..10ms"
 
-        [node]
-        defaults = "agent"  # The nodes have the settings of an agent, and run all of its logic that can be simulated.
+            [node]
+            defaults = "agent"  # The nodes have the settings of an agent, and run all of its logic that can be simulated.
 
-        \(application)
+            \(application)
 
-        # To inject a fault, remove the # from its lines. "patina sim faults" lists all kinds.
+            \(migrationSections)# To inject a fault, remove the # from its lines. "patina sim faults" lists all kinds.
 
-        # [[fault]]
-        # kind = "partition"
-        # sides = [["node:0"], ["rest"]]
-        # at = "2s"
-        # for = "1500ms"
+            # [[fault]]
+            # kind = "partition"
+            # sides = [["node:0"], ["rest"]]
+            # at = "2s"
+            # for = "\(partition)"
 
-        # [[fault]]
-        # kind = "crash"
-        # select = "node:2"
-        # at = "2500ms"
-        # for = "1s"
+            # [[fault]]
+            # kind = "crash"
+            # select = "node:2"
+            # at = "2500ms"
+            # for = "1s"
 
-        # "patina sim checks" lists the built-in checks.
-        [[check]]
-        eventually = "converged"
-        after = "heal"
-        within = "4s"
+            # "patina sim checks" lists the built-in checks.
+            [[check]]
+            eventually = "converged"
+            after = "heal"
+            within = "\(drain)"
 
-        [[check]]
-        always = "no-acked-write-lost"
+            [[check]]
+            always = "no-acked-write-lost"
 
-        # A rule is a query that must return no rows: "at-rest" once the nodes have converged, or "always".
+            # A rule is a query that must return no rows: "at-rest" once the nodes have converged, or "always".
 
-        \(rules)
+            \(rules)
 
-        """
+            """
     }
 
     /// Turns lines of TOML into comments.

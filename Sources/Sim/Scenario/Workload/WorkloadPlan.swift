@@ -40,6 +40,11 @@ package struct WorkloadPlan {
                 sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
                 continue
             }
+            if let requests = workload.requests {
+                let script = AgentScript(requests, of: workload, index: index, nodes: nodes)
+                sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
+                continue
+            }
             let writer = TableWriter(workload, table: table, shape: tables[table])
             let script: any WorkloadScript =
                 switch workload.kind {
@@ -53,6 +58,9 @@ package struct WorkloadPlan {
                 }
             if workload.pool != nil { pooled[sources.count] = PooledWrites(workload, writer) }
             sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
+        }
+        if let rows = scenario.origin?.rows, !rows.isEmpty {
+            sources.append(WorkloadSource(once: MigratedRowsScript(statements: rows), at: .zero + scenario.warmup / 2))
         }
         for initial in scenario.initialRows {
             let writer = TableWriter(table: initial.shape, shape: tables[initial.shape], rowBytes: initial.rowBytes)

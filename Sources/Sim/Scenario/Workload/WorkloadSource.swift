@@ -11,6 +11,12 @@ package struct PlannedTransaction {
     package var schema: SchemaStep?
     /// Set for a `sql` workload. The engine binds the statements when they are sent.
     package var own: SQLWorkloadTransaction?
+    /// Set by the simulator if the statements of `own` run one at a time.
+    package var dialogue: SQLDialogue?
+    /// Set for the workloads `kv` and `register`, which have no statements.
+    package var request: AgentRequest?
+    /// True for the rows of the migrations that precede the run.
+    package var isInitial = false
     /// The number of other nodes that must confirm it.
     package fileprivate(set) var confirmations = 0
 

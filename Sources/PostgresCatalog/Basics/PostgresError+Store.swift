@@ -1,15 +1,14 @@
-import PatinaAccess
 import PatinaCore
 import PatinaPostgresTypes
 import PatinaStore
 
 extension PostgresError {
-    static let cancelled = PostgresError("57014", "canceling statement due to user request")
-    static let timedOut = PostgresError("57014", "canceling statement due to statement timeout")
+    package static let cancelled = PostgresError("57014", "canceling statement due to user request")
+    package static let timedOut = PostgresError("57014", "canceling statement due to statement timeout")
     /// Connection pools recognize a lost connection by the words "terminating connection".
-    static let shuttingDown = PostgresError("57P01", "terminating connection because the agent is shutting down")
-    static let disconnected = PostgresError("08006", "the connection to the client was lost")
-    static let changedResultType = {
+    package static let shuttingDown = PostgresError("57P01", "terminating connection because the agent is shutting down")
+    package static let disconnected = PostgresError("08006", "the connection to the client was lost")
+    package static let changedResultType = {
         var error = PostgresError("0A000", "cached plan must not change result type")
         // Drivers prepare the statement again when they see this routine.
         error.routine = "RevalidateCachedQuery"
@@ -19,7 +18,7 @@ extension PostgresError {
     /// Converts any error that a statement can throw.
     ///
     /// - Parameter schema: supplies the name of a violated primary key.
-    init(_ error: any Error, schema: @autoclosure () -> DeclaredSchema? = nil) {
+    package init(_ error: any Error, schema: @autoclosure () -> DeclaredSchema? = nil) {
         if let error = error as? PostgresError {
             self = error
         } else if let failure = (error as? StoreError).flatMap({ ExpressionFunctions.Failure($0) }) {

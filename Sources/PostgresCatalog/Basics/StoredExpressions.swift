@@ -25,7 +25,7 @@ package enum StoredExpressions {
     }
 
     /// Throws if the definition cannot be compiled.
-    static func check(_ definition: String) throws {
+    package static func check(_ definition: String) throws {
         do { try withEvaluator { _ = try $0.program(Array(definition.utf8)) } } catch { throw PostgresError(error) }
     }
 

@@ -1,0 +1,125 @@
+import PatinaStore
+
+/// The SQL migrations in a folder, as Flyway, golang-migrate, dbmate, goose, Prisma, Diesel and sqlx write them.
+package struct MigrationFolder: Sendable {
+    package struct Migration: Sendable {
+        /// The name of its file or folder, without extensions.
+        package let name: String
+        /// Numbers of any length, without leading zeros. Empty for Flyway's repeatable migrations, which come last.
+        fileprivate let version: [String]
+        /// Its path in the folder, and its text without the down part.
+        package let file: SchemaFile
+        /// Its name or its text has a tool's conventions beyond a leading number.
+        package let isMarked: Bool
+
+        fileprivate var isBaseline: Bool { name.hasPrefix("B") }
+    }
+
+    private static let (depthMaximum, filesMaximum) = (4, 10_000)
+
+    /// In the order in which they run.
+    package private(set) var migrations: [Migration] = []
+    private let root: String
+    private var visited = 0
+
+    package init(_ path: String) throws(FileAccess.Failure) {
+        guard FileAccess.isDirectory(path) else { throw .init(reason: "it is not a readable folder") }
+        root = path
+        try add(folder: "", depth: 0)
+        migrations.sort { left, right in
+            if left.version == right.version { return left.file.path < right.file.path }
+            if left.version.isEmpty || right.version.isEmpty { return right.version.isEmpty }
+            return left.version.lexicographicallyPrecedes(right.version) { ($0.count, $0) < ($1.count, $1) }
+        }
+        // Flyway starts a new database from its latest baseline.
+        if let index = migrations.lastIndex(where: \.isBaseline) {
+            let baseline = migrations[index]
+            migrations = [baseline] + migrations[index...].filter { $0.version != baseline.version }
+        }
+        guard !migrations.isEmpty else { throw .init(reason: "it has no migrations, such as 001_users.sql or V1__users.sql") }
+    }
+
+    /// Whether a folder has an entry that is named like a migration.
+    package static func hasVersions(_ path: String) -> Bool { FileAccess.names(in: path).contains { version(of: $0) != nil } }
+
+    /// The position of the only migration with this name, path or version.
+    func index(of word: String) -> Int? {
+        let digits = word.hasPrefix("V") ? word.dropFirst() : word[...]
+        let version = Self.numbers(digits.filter { $0 != "-" }[...])
+        let found = migrations.indices.filter {
+            migrations[$0].name == word || migrations[$0].file.path == word || migrations[$0].version == version
+        }
+        return found.count == 1 ? found[0] : nil
+    }
+
+    func index(ofFile path: String) -> Int? {
+        FileAccess.absolute(path).flatMap { wanted in migrations.firstIndex { FileAccess.absolute("\(root)/\($0.file.path)") == wanted } }
+    }
+
+    private mutating func add(folder: String, depth: Int) throws(FileAccess.Failure) {
+        for entry in FileAccess.names(in: "\(root)/\(folder)") {
+            let (path, lower) = (folder + entry, entry.lowercased())
+            visited += 1
+            guard visited <= Self.filesMaximum, depth <= Self.depthMaximum else {
+                throw .init(reason: "it has more than \(Self.filesMaximum) files or \(Self.depthMaximum) levels of folders")
+            }
+            if let inner = ["migration.sql", "up.sql"].first(where: { !FileAccess.isMissing("\(root)/\(path)/\($0)") }) {
+                try add(entry, at: "\(path)/\(inner)")
+            } else if FileAccess.isDirectory("\(root)/\(path)") {
+                try add(folder: path + "/", depth: depth + 1)
+            } else if lower.hasSuffix(".sql"), !lower.hasSuffix(".down.sql") {
+                try add(String(entry.dropLast(lower.hasSuffix(".up.sql") ? 7 : 4)), at: path)
+            } else if [".go", ".java", ".kt", ".py", ".rb", ".js", ".ts"].contains(where: lower.hasSuffix), Self.version(of: entry) != nil {
+                throw .init(reason: "\(path) is a program, and only SQL can be simulated: use a copy of the folder with its SQL instead")
+            }
+        }
+    }
+
+    private mutating func add(_ name: String, at path: String) throws(FileAccess.Failure) {
+        guard let version = Self.version(of: name) else {
+            let isFlywayCallback = ["before", "after"].contains {
+                name.hasPrefix($0) && name.dropFirst($0.count).first?.isUppercase == true
+            }
+            if isFlywayCallback { return }
+            throw .init(reason: "\(path) has no version, so its order is unknown: name it like 001_users.sql, or move it elsewhere")
+        }
+        // Flyway's undo migrations.
+        guard !name.hasPrefix("U") else { return }
+        let text: String
+        do { text = try FileAccess.read("\(root)/\(path)") } catch { throw .init(reason: "\(path): \(error.reason)") }
+        let up = Self.upPart(of: text)
+        let isMarked = up != text || path != name + ".sql" || name.first?.isNumber != true
+        migrations.append(Migration(name: name, version: version, file: SchemaFile(path: path, text: up), isMarked: isMarked))
+    }
+
+    private static func version(of name: String) -> [String]? {
+        if name.hasPrefix("R__") { return [] }
+        if let first = name.first, "VUB".contains(first) { return name.dropFirst().split(separator: "__").first.flatMap(numbers) }
+        // Diesel writes a date with hyphens.
+        return numbers(name.prefix { $0 != "_" }.filter { $0 != "-" }[...]) ?? numbers(name.prefix(while: \.isNumber))
+    }
+
+    private static func numbers(_ text: Substring) -> [String]? {
+        let parts = text.split { $0 == "." || $0 == "_" }
+        guard !parts.isEmpty, parts.joined().allSatisfy({ $0.isASCII && $0.isNumber }) else { return nil }
+        return parts.map { String($0.drop { $0 == "0" }) }
+    }
+
+    /// The text without the markers of dbmate and goose, and without the sections that they mark as down.
+    static func upPart(of text: String) -> String {
+        var (result, isUp) = ("", true)
+        for line in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline) {
+            let start = line.drop(while: \.isWhitespace)
+            let words = start.hasPrefix("--") ? start.dropFirst(2).lowercased().split(whereSeparator: \.isWhitespace) : []
+            func marks(_ part: Substring) -> Bool {
+                words.first == "migrate:\(part)" || words.starts(with: ["+goose", part]) || words.starts(with: ["+migrate", part])
+            }
+            if marks("up") || marks("down") {
+                isUp = marks("up")
+            } else if isUp {
+                result += line + text[line.endIndex...].prefix(1)
+            }
+        }
+        return result
+    }
+}

@@ -1,0 +1,5 @@
+-- migrate:up
+ALTER TABLE orders ADD COLUMN shipped timestamptz;
+
+-- migrate:down
+ALTER TABLE orders DROP COLUMN shipped;

@@ -1,0 +1,86 @@
+"""From a migration tool's folder to a verdict of the simulator, and from a failed migration to its explanation."""
+
+import json
+import re
+import shutil
+import subprocess
+import tomllib
+
+from harness import Workspace, check, check_equal, run
+
+FIRST = "CREATE TABLE users (id bigserial PRIMARY KEY, email text NOT NULL UNIQUE);\n"
+SECOND = "ALTER TABLE users DROP COLUMN email;\n"
+DOWN = "DROP TABLE users;\n"
+LAYOUTS = {
+    "flyway": {"V1.9__a.sql": FIRST, "V1_10__b.sql": SECOND, "U1.9__a.sql": DOWN, "afterMigrate.sql": DOWN},
+    "baseline": {"V1__x.sql": DOWN, "V2__y.sql": DOWN, "B2__a.sql": FIRST, "R__b.sql": SECOND},
+    "golang-migrate": {"9_a.up.sql": FIRST, "9_a.down.sql": DOWN, "10_b.up.sql": SECOND},
+    "dbmate": {"9_a.sql": f"\ufeff-- migrate:up transaction:false\r\n{FIRST}-- migrate:down\r\n{DOWN}", "10_b.sql": SECOND},
+    "goose": {"00009_a.sql": f"-- +goose Up\n{FIRST}-- +goose Down\n{DOWN}", "00010_b.sql": SECOND},
+    "prisma": {"0_init/migration.sql": FIRST, "20260101120000_b/migration.sql": SECOND, "migration_lock.toml": ""},
+    "diesel": {"2026-01-09-120000_a/up.sql": FIRST, "2026-01-09-120000_a/down.sql": DOWN, "2026-01-10-110000_b/up.sql": SECOND},
+    "sqlx": {"9_a.sql": FIRST, "10_b.sql": SECOND},
+}
+APPLICATION = """
+BEGIN;
+SET lock_timeout = '5s';
+CREATE TYPE "Role" AS ENUM ('USER', 'ADMIN');
+CREATE TABLE "Tenant" (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), role "Role" NOT NULL, "updatedAt" timestamp(3) NOT NULL);
+CREATE TABLE domains (
+    id integer GENERATED ALWAYS AS IDENTITY PRIMARY KEY, tenant uuid NOT NULL REFERENCES "Tenant", name varchar(80) NOT NULL,
+    state text NOT NULL CHECK (state IN ('new', 'done')), price numeric(8, 2), tags text[], extra jsonb);
+CREATE UNIQUE INDEX ON domains (lower(name));
+CREATE TABLE log (line text);
+CREATE VIEW names AS SELECT name FROM domains;
+COMMIT;
+"""
+
+
+def sim(workspace: Workspace, *arguments: object, expect: int = 0) -> subprocess.CompletedProcess[str]:
+    return run([workspace.patina, "sim", *map(str, arguments)], cwd=workspace.directory, expect=expect, timeout=600)
+
+
+def write(workspace: Workspace, folder: str, files: dict[str, str]) -> None:
+    for name, text in files.items():
+        path = workspace.directory / folder / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(text.encode())
+
+
+def test_layouts(workspace: Workspace) -> None:
+    """Each tool's migrations are read in numeric order and without their down parts, and none is skipped silently."""
+    for tool, files in LAYOUTS.items():
+        write(workspace, tool, files)
+        sim(workspace, "new", tool, "--force")
+        shown = tomllib.loads(sim(workspace, "show", "scenario.toml").stdout)
+        check_equal(([each["sql"] for each in shown["schema"]["migrations"]], shown["fault"][0]["sql"]), ([FIRST], [SECOND]), tool)
+    for name, cause in (("2_b.go", "is a program"), ("seed.sql", "has no version"), ("2_c.sql", "2_c.sql: syntax error")):
+        write(workspace, f"with-{name}-file", {"1_a.up.sql": FIRST + SECOND, name: "CREATE TABEL t"})
+        refusal = sim(workspace, "new", f"with-{name}-file", "--force", expect=2).stderr
+        check(cause in refusal, refusal)
+
+
+def test_first_verdict(workspace: Workspace) -> None:
+    """The starter writes every table and passes. With its partition, it finds the writes that the newest migration strands."""
+    write(workspace, "migrations", {"V1__tables.sql": APPLICATION, "V2__drop.sql": "ALTER TABLE domains DROP price"})
+    check_equal(sim(workspace, "new", "migrations").stderr, "", "the warnings")
+    printed = sim(workspace, "run", "scenario.toml", "--out", "run").stdout
+    check_equal(re.findall(r"workload.write-(\w+): [1-9]", printed), ["Tenant", "domains", "log"], "the tables written")
+    file = workspace.directory / "scenario.toml"
+    blocks = r'(?m)^# (\[\[fault\]\]\n# kind = "partition"|\[\[check\]\])\n(# .*\n)+'
+    file.write_text(re.sub(blocks, lambda block: re.sub(r"(?m)^# ", "", block[0]), file.read_text()))
+    checks = json.loads(sim(workspace, "run", file, "--json", expect=1).stdout)["checks"]
+    check("metric host.unseen_writes" in [each["name"] for each in checks if each["valid"] is False], str(checks))
+    check("tenant is unique" not in file.read_text(), "a foreign key is suggested as unique")
+    shutil.rmtree(workspace.directory / "migrations")
+    sim(workspace, "replay", "run")
+
+
+def test_stranded_writes(workspace: Workspace) -> None:
+    """shrink keeps the partition and the migration, and why names the migration and the writes that it did not see."""
+    sim(workspace, "run", workspace.root / "scenarios/migrations/drop-column.toml", "--out", "run", expect=1)
+    sim(workspace, "shrink", "run", "--out", "small.toml")
+    small = tomllib.loads((workspace.directory / "small.toml").read_text())
+    check_equal([each["kind"] for each in small["fault"]], ["partition", "ddl"], "the faults that remain")
+    explained = sim(workspace, "why", "small.toml").stdout
+    check("DROP COLUMN email" in explained and "dropped the column users.email without seeing" in explained, explained)

@@ -7,7 +7,10 @@ import PatinaSimScenario
 package struct SQLWorkloadTally: Sendable {
     private struct Counts {
         let isOnce: Bool
-        var (changed, unchanged, constrained, mismatched) = (0, 0, 0, 0)
+        var changed = 0
+        var unchanged = 0
+        var constrained = 0
+        var mismatched = 0
         var lastRefusal: String?
 
         var isIdle: Bool { changed + unchanged == 0 }

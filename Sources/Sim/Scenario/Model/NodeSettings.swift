@@ -20,7 +20,7 @@ public struct NodeSettings: Hashable, Sendable {
     public init() {}
 
     /// The settings of an agent whose configuration sets nothing.
-    static var agent: NodeSettings {
+    package static var agent: NodeSettings {
         var settings = NodeSettings()
         (settings.machine.isAgent, settings.machine.isNamed, settings.machine.reportsHealth) = (true, true, true)
         (settings.machine.copies, settings.machine.synchronous) = (true, .full)

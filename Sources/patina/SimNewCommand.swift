@@ -112,6 +112,7 @@ struct SimNew: ParsableCommand {
             throw Failure("the migrations in \(path) cannot be read: \(error.reason)", code: 2)
         }
         if dialect == nil, probe?.isSeed == false, !migrations.migrations.contains(where: \.isMarked) { return nil }
+        for file in migrations.skipped { Output.error("warning: \(file) is not simulated") }
         var refusals: [String] = []
         for dialect in chosenDialect.map({ [$0] }) ?? [.postgres, .sqlite] {
             do {

@@ -69,11 +69,12 @@ import Testing
 
     @Test("PostgreSQL: identities, now() and UUIDs are those of the node, and its syntax is not taken for parameters")
     func values() throws {
-        let sql = "INSERT INTO t (n) SELECT 3-{n: -1..-1} WHERE $x$;{$x$ ILIKE ';_' AND NOT '{}'::jsonb ? 'a' AND {node} = ANY(ARRAY[{node}])"
+        let sql =
+            "INSERT INTO t (n) SELECT 3-{n: -1..-1} WHERE $x$;{$x$ ILIKE ';_' AND NOT '{}'::jsonb ? 'a' AND {node} = ANY(ARRAY[{node}])"
         let report = try run(
             Self.postgres, Self.workload(sql, "once = '1500ms'\nat = 'node:0'"), Self.workload(sql, "once = '2500ms'\nat = 'node:1'"),
-            Self.rule("SELECT count(DISTINCT u), sum(n), min(id) FILTER (WHERE n > 0), date_trunc('second', max(made)) AS last FROM t"))
-        #expect(report.checks[0].detail.hasSuffix("(count = 3, sum = 8, min = 2, last = '2026-01-01 00:00:02+00')"), "\(report.checks)")
+            Self.rule("SELECT count(DISTINCT u), sum(n), min(id)::numeric AS min, date_trunc('second', max(made)) AS last FROM t"))
+        #expect(report.checks[0].detail.hasSuffix("(count = 3, sum = 8, min = 1.0, last = '2026-01-01 00:00:02+00')"), "\(report.checks)")
     }
 
     @Test(
@@ -122,6 +123,23 @@ import Testing
         #expect(report.checks.map { $0.facts?.rows } == [[["node = 'node-0'", "name = 'web'"]], [["key = 'app/0'", "bytes = 9"]]])
     }
 
+    @Test("rules: one that a running node cannot answer to the end does not pass")
+    func partlyRan() throws {
+        let report = try run(
+            Self.postgres, Self.ddl("ALTER TABLE t RENAME n TO m"), "[[fault]]\nkind = 'partition-halves'\nat = '1500ms'\n",
+            "[[check]]\nalways = 'empty'\nquery = 'SELECT n FROM t WHERE false'\n",
+            "[[check]]\neventually = 'empty'\nafter = '2s'\nwithin = '500ms'\nquery = 'SELECT m FROM t WHERE false'\n")
+        let causes = ["did not run to the end: node:0", "node:1 cannot run the query"]
+        #expect(zip(report.checks, causes).allSatisfy { !$0.valid && $0.detail.contains($1) }, "\(report.checks)")
+    }
+
+    @Test("workloads: one that changes nothing proves nothing, and one that is always rejected fails")
+    func idleWorkloads() throws {
+        let schema = "[schema]\nshared = true\n"
+        #expect(try run(schema, Self.workload("DELETE FROM items"), Self.rule()).checks.map(\.isJudged) == [false, false])
+        #expect(try !run(schema, Self.workload("INSERT INTO items (id) VALUES (1), (1)"), Self.rule()).valid)
+    }
+
     @Test("rules: one about services is evaluated without further settings")
     func servicesRule() throws {
         #expect(try run(Self.rule("SELECT 1 UNION ALL SELECT 2 FROM __patina_services")).checks[0].facts?.rows == [["1 = 1"]])
@@ -133,7 +151,8 @@ import Testing
             Self.postgres, Self.workload("INSERT INTO t DEFAULT VALUES"), Self.workload("UPDATE t SET m = 1"),
             Self.ddl("ALTER TABLE t ADD m integer, ALTER n SET NOT NULL"), Self.rule("SELECT m FROM t"))
         let causes = ["column \"m\" does not exist", "no transaction of workload.1 completed: column", "node:0 refused it"]
-        #expect(report.checks.count == 3 && zip(report.checks, causes).allSatisfy { !$0.valid && $0.detail.contains($1) }, "\(report.checks)")
+        #expect(
+            report.checks.count == 3 && zip(report.checks, causes).allSatisfy { !$0.valid && $0.detail.contains($1) }, "\(report.checks)")
         #expect(!WorkerResult(report).valid)
     }
 
@@ -144,6 +163,7 @@ import Testing
             (workload("DELETE FROM t WHERE id = $1"), "in braces"), (workload("DROP TABLE t"), "kind ddl"),
             (workload("BEGIN; SELECT n FROM t; SELECT {read.m}; COMMIT"), "earlier results are n"),
             (workload("SET TIME ZONE 'Asia/Tokyo'"), "not supported"), (workload("SELECT $a$ /*"), "unterminated"),
+            (workload("LOCK TABLE s"), "does not exist"), (workload("BEGIN READ ONLY; DELETE FROM t; COMMIT"), "cannot write"),
             (rule("WITH d AS (DELETE FROM t RETURNING id) SELECT * FROM d"), "must be a SELECT"),
             (ddl("ALTER TABLE s ADD a int"), "the migration cannot run"), ("shared = false\n", "need the shared schema"),
             ("[node]\ndefaults = 'node'\n", "need defaults"), ("migrations = 'nowhere'\n", "not a readable folder"),

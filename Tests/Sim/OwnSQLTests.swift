@@ -274,11 +274,11 @@ import Testing
         #expect(report.checks[0].detail.hasPrefix("not within 1s"), "\(report.checks)")
     }
 
-    @Test("own SQL: a workload of which nothing comes through fails the run")
+    @Test("own SQL: a workload of which nothing comes through is not said to run")
     func nothingComesThrough() throws {
         let twice = "sql = 'INSERT INTO t (id) VALUES (-1), (-1)'\n"
         let result = try run(Self.insertion + Self.workload + twice + Self.harmless).checks[1]
-        #expect(!result.valid && result.detail.contains("no transaction of workload.1 completed: UNIQUE constraint"), "\(result)")
+        #expect(!result.isJudged && result.detail.contains("no transaction of workload.1 completed: UNIQUE constraint"), "\(result)")
     }
 
     @Test("own SQL: what only looks like the clock is taken")

@@ -15,10 +15,10 @@ LAYOUTS = {
     "flyway": {"V1.9__a.sql": FIRST, "V1_10__b.sql": SECOND, "U1.9__a.sql": DOWN, "afterMigrate.sql": DOWN},
     "baseline": {"V1__x.sql": DOWN, "V2__y.sql": DOWN, "B2__a.sql": FIRST, "R__b.sql": SECOND},
     "golang-migrate": {"9_a.up.sql": FIRST, "9_a.down.sql": DOWN, "10_b.up.sql": SECOND},
-    "dbmate": {"9_a.sql": f"\ufeff-- migrate:up transaction:false\r\n{FIRST}-- migrate:down\r\n{DOWN}", "10_b.sql": SECOND},
+    "dbmate": {"9_a.sql": f"\ufeff-- migrate:up\r\n{FIRST}-- migrate:down\r\n{DOWN}", "10_b.sql": SECOND},
     "goose": {"00009_a.sql": f"-- +goose Up\n{FIRST}-- +goose Down\n{DOWN}", "00010_b.sql": SECOND},
     "prisma": {"0_init/migration.sql": FIRST, "20260101120000_b/migration.sql": SECOND, "migration_lock.toml": ""},
-    "diesel": {"2026-01-09-120000_a/up.sql": FIRST, "2026-01-09-120000_a/down.sql": DOWN, "2026-01-10-110000_b/up.sql": SECOND},
+    "diesel": {"2026-01-09-120000-0000_a/up.sql": FIRST, "0_diesel_initial_setup/up.sql": DOWN, "2026-01-10-110000_b/up.sql": SECOND},
     "sqlx": {"9_a.sql": FIRST, "10_b.sql": SECOND},
 }
 APPLICATION = """
@@ -57,6 +57,12 @@ def test_layouts(workspace: Workspace) -> None:
     for name, cause in (("2_b.go", "is a program"), ("seed.sql", "has no version"), ("2_c.sql", "2_c.sql: syntax error")):
         write(workspace, f"with-{name}-file", {"1_a.up.sql": FIRST + SECOND, name: "CREATE TABEL t"})
         refusal = sim(workspace, "new", f"with-{name}-file", "--force", expect=2).stderr
+        check(cause in refusal, refusal)
+    write(workspace, "sqlx", {"11_c.sql": "-- no-transaction\nSELECT 1; SELECT 2;", "12_d.sql": DOWN})
+    text = (workspace.directory / "scenario.toml").read_text()
+    for version, cause in ((11, "several transactions"), (12, "11_c would be skipped")):
+        write(workspace, ".", {"more.toml": f"{text}[[fault]]\nkind = 'ddl'\nselect = '*'\nat = '5s'\nmigration = {version}\n"})
+        refusal = sim(workspace, "run", "more.toml", expect=2).stderr
         check(cause in refusal, refusal)
 
 

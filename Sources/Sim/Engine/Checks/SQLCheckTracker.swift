@@ -14,8 +14,10 @@ package struct SQLCheckTracker: Sendable {
         case failure(String)
         /// The node is down, or failed for a reason unrelated to the query.
         case silence
-        /// The node cannot answer at present, for example because it has not received a migration yet.
+        /// The node cannot answer at present, for example because it has not synced yet.
         case unable(String)
+        /// The node's shared schema lacks a table or column of the query.
+        case mismatch(String)
     }
 
     private struct Entry {
@@ -37,6 +39,17 @@ package struct SQLCheckTracker: Sendable {
         /// Why a node was last unable to answer.
         var obstacle: String?
 
+        /// Why one of the running nodes gave no rows when it was last asked.
+        func unanswered(countsUnable: Bool) -> String? {
+            for node in nodes {
+                switch replies[node] {
+                case .unable(let reason) where countsUnable, .mismatch(let reason): return "node:\(node) cannot run the query: \(reason)"
+                default: continue
+                }
+            }
+            return nil
+        }
+
         var violation: SimulationReport.CheckResult? {
             guard let verdict, !verdict.valid else { return nil }
             var result = SimulationReport.CheckResult(name: rule.name, valid: false, detail: verdict.detail)
@@ -50,13 +63,15 @@ package struct SQLCheckTracker: Sendable {
     private static let bytesShown = 60
 
     private let limit: StepLimit
+    /// If false, a node that is unable to answer counts as down, which scenarios without `Scenario.origin` rely on.
+    private let countsUnable: Bool
     private var entries: [Entry] = []
     /// The time of the first violation, excluding `at-rest` checks.
     package private(set) var firstViolation: Instant?
 
     package init(scenario: Scenario, faults: FaultPlan) {
         let (end, count) = (Instant.zero + scenario.duration, scenario.topology.nodes)
-        limit = scenario.stepLimit
+        (limit, countsUnable) = (scenario.stepLimit, scenario.origin != nil)
         // The selectors are fixed, so no random numbers are drawn.
         var unused = Random(seed: 0)
         for rule in scenario.rules {
@@ -101,7 +116,10 @@ package struct SQLCheckTracker: Sendable {
     package mutating func evaluate(_ rule: Int, at now: Instant) {
         let entry = entries[rule]
         guard entry.verdict == nil, let window = entry.window else { return }
-        let finding = self.finding(entry)
+        var finding = self.finding(entry)
+        let unanswered = entry.unanswered(countsUnable: countsUnable)
+        // Only `always` can hold on one node at a time.
+        if finding == .nothing, unanswered != nil, !entry.rule.timing.isAlways { finding = .noReplies }
         entries[rule].hasBegun = true
         if case .failure = finding { entries[rule].isFaulty = true }
         if finding != .noReplies { entries[rule].evaluations += 1 }
@@ -110,7 +128,8 @@ package struct SQLCheckTracker: Sendable {
             entries[rule].verdict = (true, "\(Instant.zero + (now - window.lowerBound)) after the wait began at \(window.lowerBound)")
         case (.eventually, .offence), (.eventually, .noReplies):
             guard now >= window.upperBound else { return }
-            let facts = if case .offence(let facts) = finding { facts } else { FailureFacts(entry.obstacle ?? "no node is live") }
+            let facts =
+                if case .offence(let facts) = finding { facts } else { FailureFacts(unanswered ?? entry.obstacle ?? "no node is live") }
             entries[rule].facts = facts
             let length = Quantity.print(window.upperBound - window.lowerBound)
             entries[rule].verdict = (false, "not within \(length) after \(window.lowerBound): \(facts.observation)")
@@ -140,7 +159,7 @@ package struct SQLCheckTracker: Sendable {
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in entry.nodes {
             switch entry.replies[node] {
-            case .silence, .unable: continue
+            case .silence, .unable, .mismatch: continue
             case .failure(let reason): return .failure("node:\(node) cannot run the query: \(reason)")
             case .rows(let answer): answers.append((node, answer))
             }
@@ -198,7 +217,12 @@ package struct SQLCheckTracker: Sendable {
             }
             if let violation = entry.violation { return violation }
             guard entry.window != nil else { return neverRan("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
-            guard entry.evaluations > 0 else { return neverRan(entry.obstacle ?? "none of its nodes was running") }
+            let mismatch = entry.unanswered(countsUnable: false)
+            guard entry.evaluations > 0 else { return neverRan(mismatch ?? entry.obstacle ?? "none of its nodes was running") }
+            if let mismatch {
+                return SimulationReport.CheckResult(
+                    name: entry.rule.name, valid: false, detail: "the rule did not run to the end: \(mismatch)")
+            }
             guard hasWrites else {
                 return SimulationReport.CheckResult(
                     name: entry.rule.name, valid: true, detail: "not evaluated: nothing was written", isJudged: false)
@@ -207,4 +231,8 @@ package struct SQLCheckTracker: Sendable {
             return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
         }
     }
+}
+
+extension SQLCheck.Timing {
+    fileprivate var isAlways: Bool { if case .always = self { true } else { false } }
 }

@@ -6,7 +6,9 @@ import PatinaSimScenario
 /// passes only because the workload's statements failed.
 package struct SQLWorkloadTally: Sendable {
     private struct Counts {
-        let isOnce: Bool
+        let writes: Bool
+        /// It repeats, in a scenario with `Scenario.origin`. Other scenarios may rely on a workload that never completes.
+        let mustComplete: Bool
         var changed = 0
         var unchanged = 0
         var constrained = 0
@@ -14,8 +16,8 @@ package struct SQLWorkloadTally: Sendable {
         var lastRefusal: String?
 
         var isIdle: Bool { changed + unchanged == 0 }
-        /// A single transaction may be meant to lose a race for a constraint.
-        var isBroken: Bool { isIdle && (mismatched > 0 || constrained > 0 && !isOnce) }
+        var isBroken: Bool { isIdle && (mustComplete || mismatched > 0) }
+        var isInconclusive: Bool { isIdle || mustComplete && writes && changed == 0 }
 
         var summary: String {
             "\(changed) \(changed == 1 ? "transaction" : "transactions") changed data, \(unchanged) changed nothing"
@@ -28,12 +30,14 @@ package struct SQLWorkloadTally: Sendable {
     private var counts: [Counts?]
     private let labels: [String]
     private let changesSchemas: Bool
+    private let sharesSchema: Bool
     private var failures = 0
     private var lacksInitialRows: Bool
     package private(set) var firstFailure: (at: Instant, detail: String)?
 
     package init(_ scenario: Scenario) {
-        counts = scenario.workloads.map { $0.own.map { Counts(isOnce: $0.isOnce) } }
+        counts = scenario.workloads.map { $0.own.map { Counts(writes: $0.writes, mustComplete: !$0.isOnce && scenario.origin != nil) } }
+        sharesSchema = scenario.sharesSchema
         lacksInitialRows = scenario.origin?.rows.isEmpty == false
         labels = scenario.workloads.indices.map(scenario.label)
         changesSchemas = scenario.sharesSchema || scenario.faults.contains { !$0.schemaFiles.isEmpty }
@@ -44,12 +48,14 @@ package struct SQLWorkloadTally: Sendable {
         if changed { counts[client.index]?.changed += 1 } else { counts[client.index]?.unchanged += 1 }
     }
 
+    var hasChanges: Bool { counts.contains { ($0?.changed ?? 0) > 0 } }
+
     package mutating func wroteInitialRows() { lacksInitialRows = false }
 
     /// Records a failed statement. Constraint violations and errors caused by a schema rollout are expected, and do not fail the check.
     package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ failure: SQLFailure) {
         switch failure.kind {
-        case .temporary: return
+        case .temporary: break
         case .constraint: counts[client.index]?.constrained += 1
         case .missingName where changesSchemas: counts[client.index]?.mismatched += 1
         case .missingName, .other:
@@ -61,7 +67,9 @@ package struct SQLWorkloadTally: Sendable {
 
     /// What the failure of its query means for a rule.
     package func reply(to failure: SQLFailure) -> SQLCheckTracker.Reply {
-        failure.kind == .temporary || failure.kind == .missingName && changesSchemas ? .unable(failure.message) : .failure(failure.message)
+        if failure.kind == .missingName, sharesSchema { return .mismatch(failure.message) }
+        return failure.kind == .temporary || failure.kind == .missingName && changesSchemas
+            ? .unable(failure.message) : .failure(failure.message)
     }
 
     /// The same as `refused`, for a client that has only SQLite's message.
@@ -90,11 +98,11 @@ package struct SQLWorkloadTally: Sendable {
         let workloads = zip(labels, counts).compactMap { label, counts in counts.map { (label: label, counts: $0) } }
         guard !workloads.isEmpty else { return [] }
         let tally = workloads.map { "\($0.label): \($0.counts.summary)" }.joined(separator: "; ")
-        guard let idle = workloads.first(where: \.counts.isBroken) ?? workloads.first(where: \.counts.isIdle) else {
+        guard let idle = workloads.first(where: \.counts.isBroken) ?? workloads.first(where: \.counts.isInconclusive) else {
             return result(tally, valid: true)
         }
         let reason = idle.counts.lastRefusal ?? "none was started, or its node was down, or the run ended first"
-        let detail = "no transaction of \(idle.label) completed: \(reason); \(tally)"
+        let detail = "no transaction of \(idle.label) \(idle.counts.isIdle ? "completed: \(reason)" : "changed data"); \(tally)"
         return idle.counts.isBroken ? result(detail, valid: false) : result("not evaluated: \(detail)", valid: true, isJudged: false)
     }
 }

@@ -11,6 +11,8 @@ final class SQLRunner {
     let workloadBounds: [InstructionLimit]
     private let ruleBounds: [InstructionLimit]
     private let stepLimit: StepLimit
+    /// False if, apart from `sql` workloads, only the agents write, as they do to seed the schema.
+    private let hasOtherClients: Bool
     private let hosts: [SimulatedHost]
     private let clock: VirtualClock
     private let referee: Referee
@@ -21,6 +23,10 @@ final class SQLRunner {
         workloadBounds = scenario.workloads.map { _ in scenario.stepLimit.makeBound() }
         ruleBounds = scenario.rules.map { _ in scenario.stepLimit.makeBound() }
         stepLimit = scenario.stepLimit
+        hasOtherClients =
+            scenario.origin?.rows.isEmpty != true || !scenario.initialRows.isEmpty
+            || scenario.workloads.contains { $0.own == nil && $0.kind != .subscribe }
+            || faults.occurrences.contains { $0.action is MigrationAction || $0.action is ServiceAction || $0.action is CommandAction }
         (self.hosts, self.clock, self.referee) = (hosts, clock, referee)
     }
 
@@ -63,7 +69,8 @@ final class SQLRunner {
     /// Evaluates the checks a final time and returns their results.
     func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
         askRules(isEnd: true)
-        let results = rules.results(in: cluster, hasWrites: referee.metrics.versionsAcknowledged > 0)
+        let results = rules.results(
+            in: cluster, hasWrites: referee.metrics.versionsAcknowledged > 0 && (tally.hasChanges || hasOtherClients))
         if results.contains(where: { !$0.valid }) { referee.checks.violatedElsewhere(at: clock.now) }
         return results + tally.results
     }

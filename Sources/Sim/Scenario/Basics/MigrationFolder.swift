@@ -19,6 +19,8 @@ package struct MigrationFolder: Sendable {
 
     /// In the order in which they run.
     package private(set) var migrations: [Migration] = []
+    /// The files that their tool would run, and a scenario does not.
+    package private(set) var skipped: [String] = []
     private let root: String
     private var visited = 0
 
@@ -45,7 +47,7 @@ package struct MigrationFolder: Sendable {
     /// The position of the only migration with this name, path or version.
     func index(of word: String) -> Int? {
         let digits = word.hasPrefix("V") ? word.dropFirst() : word[...]
-        let version = Self.numbers(digits.filter { $0 != "-" }[...])
+        let version = Self.numbers(digits)
         let found = migrations.indices.filter {
             migrations[$0].name == word || migrations[$0].file.path == word || migrations[$0].version == version
         }
@@ -80,8 +82,13 @@ package struct MigrationFolder: Sendable {
             let isFlywayCallback = ["before", "after"].contains {
                 name.hasPrefix($0) && name.dropFirst($0.count).first?.isUppercase == true
             }
-            if isFlywayCallback { return }
+            if isFlywayCallback { return skipped.append(path) }
             throw .init(reason: "\(path) has no version, so its order is unknown: name it like 001_users.sql, or move it elsewhere")
+        }
+        // It only defines functions in PL/pgSQL, which Patina lacks.
+        if name.hasSuffix("_diesel_initial_setup") { return skipped.append(path) }
+        if name.hasPrefix("V"), let twin = migrations.first(where: { $0.version == version && !$0.isBaseline }) {
+            throw .init(reason: "\(twin.file.path) and \(path) have the same version")
         }
         // Flyway's undo migrations.
         guard !name.hasPrefix("U") else { return }
@@ -95,14 +102,23 @@ package struct MigrationFolder: Sendable {
     private static func version(of name: String) -> [String]? {
         if name.hasPrefix("R__") { return [] }
         if let first = name.first, "VUB".contains(first) { return name.dropFirst().split(separator: "__").first.flatMap(numbers) }
-        // Diesel writes a date with hyphens.
-        return numbers(name.prefix { $0 != "_" }.filter { $0 != "-" }[...]) ?? numbers(name.prefix(while: \.isNumber))
+        return numbers(name.prefix { $0 != "_" }) ?? numbers(name.prefix(while: \.isNumber))
     }
 
     private static func numbers(_ text: Substring) -> [String]? {
-        let parts = text.split { $0 == "." || $0 == "_" }
+        // Diesel writes a time with three hyphens, and may add a counter.
+        let pieces = text.split(separator: "-").map(String.init)
+        let dotted: String = ([pieces.prefix(4).joined()] + pieces.dropFirst(4)).joined(separator: ".")
+        let parts = dotted.split { $0 == "." || $0 == "_" }
         guard !parts.isEmpty, parts.joined().allSatisfy({ $0.isASCII && $0.isNumber }) else { return nil }
         return parts.map { String($0.drop { $0 == "0" }) }
+    }
+
+    /// Whether the tool would run the up part as several transactions, between which other clients can write.
+    static func hasSeveralTransactions(_ text: String, dialect: SQLDialect) -> Bool {
+        let isUnwrapped = ["-- no-transaction", "-- +goose no transaction"].contains { text.lowercased().contains($0) }
+        let commits = dialect.words(in: text).count { $0 == "COMMIT" }
+        return commits > 1 || commits == 0 && isUnwrapped && dialect.statements(in: text).count > 1
     }
 
     /// The text without the markers of dbmate and goose, and without the sections that they mark as down.
@@ -116,6 +132,7 @@ package struct MigrationFolder: Sendable {
             }
             if marks("up") || marks("down") {
                 isUp = marks("up")
+                if isUp, words.contains("transaction:false") { result += "-- no-transaction\n" }
             } else if isUp {
                 result += line + text[line.endIndex...].prefix(1)
             }

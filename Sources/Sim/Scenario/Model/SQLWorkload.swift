@@ -18,6 +18,8 @@ package struct SQLWorkload: Hashable, Sendable {
     /// How many of its first statements do not need the writer.
     var unlockedReads = 0
 
+    package var writes: Bool { statements.contains { SQLAnalysis($0.sql).target != nil } }
+
     /// The statements as a scenario has them.
     package var texts: [String] { begin.map { [$0] + statements.map(\.text) + ["COMMIT"] } ?? statements.map(\.text) }
 

@@ -27,14 +27,19 @@ extension ScenarioReader {
             return nil
         }
         if let folder {
-            // Files describe a deployed schema, which already has the earlier migrations.
-            var count = files.isEmpty ? folder.migrations.count : 0
+            var named: [Int] = []
             for fault in try top.tables("fault", allowed: nil) {
-                if let index = try position("migration", of: fault, in: folder) { count = min(count, index) }
+                if let index = try position("migration", of: fault, in: folder) { named.append(index) }
             }
+            // Files describe a deployed schema, which already has the earlier migrations.
+            var count = files.isEmpty ? named.min() ?? folder.migrations.count : 0
             if table["until"] != nil {
                 guard let last = try position("until", of: table, in: folder) else { throw try unknownMigration("until", table, folder) }
                 count = last + 1
+            } else if let first = named.min(), let last = named.max(), let gap = (first...last).first(where: { !named.contains($0) }) {
+                throw table.error("migrations", "\(folder.migrations[gap].name) would be skipped: add a fault for it, or set until")
+            } else if count == 0, named.isEmpty {
+                throw table.error("migrations", "no migration would run on top of these tables: name one in a fault, or set until")
             }
             origin.migrations = folder.migrations.prefix(count).map(\.file)
         } else {
@@ -50,13 +55,21 @@ extension ScenarioReader {
 
     /// The SQL that the key `migration` of a `ddl` fault stands for.
     func readMigration(of fault: TableReader, in folder: MigrationFolder?) throws(ScenarioError) -> FaultValue? {
+        guard let text = try migrationText(of: fault, in: folder) else { return nil }
+        guard !MigrationFolder.hasSeveralTransactions(text, dialect: try readDialect()) else {
+            throw fault.error("migration", "this migration runs as several transactions: write a fault with the sql of each")
+        }
+        return .statements([text])
+    }
+
+    private func migrationText(of fault: TableReader, in folder: MigrationFolder?) throws(ScenarioError) -> String? {
         guard let word = try word("migration", of: fault) else { return nil }
         guard fault["sql"] == nil else { throw fault.error("migration", "a fault has either migration or sql") }
         if let folder, let index = try position("migration", of: fault, in: folder) {
-            return .statements([folder.migrations[index].file.text])
+            return folder.migrations[index].file.text
         }
         guard word.lowercased().hasSuffix(".sql") else { throw try unknownMigration("migration", fault, folder) }
-        do { return .statements([MigrationFolder.upPart(of: try FileAccess.read(FileAccess.resolve(word, besides: source.file)))]) } catch {
+        do { return MigrationFolder.upPart(of: try FileAccess.read(FileAccess.resolve(word, besides: source.file))) } catch {
             throw fault.error("migration", "the migration \(word) cannot be read: \(error.reason)")
         }
     }

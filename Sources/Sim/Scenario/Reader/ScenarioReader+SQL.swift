@@ -32,6 +32,9 @@ extension ScenarioReader {
         var workload = SQLWorkload(
             read: read, think: try table.durationRange("think") ?? .zero ... .zero, statements: statements, isOnce: isOnce)
         if let begin {
+            if workload.writes, dialect.words(in: begin).contains("ONLY") {
+                throw table.error("sql", "a READ ONLY transaction cannot write")
+            }
             let locking = [
                 "INSERT", "UPDATE", "DELETE", "SHARE", "NEXTVAL", "PG_ADVISORY_XACT_LOCK", "IMMEDIATE", "EXCLUSIVE", "REPEATABLE",
                 "SERIALIZABLE",

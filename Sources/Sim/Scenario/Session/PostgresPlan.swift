@@ -41,11 +41,10 @@ extension Value {
             return
         }
         let text = String(decoding: field, as: UTF8.self)
-        if let number = Int64(text) {
+        let digits = text.contains(".") ? text.reversed().drop { $0 == "0" }.count - 1 : text.count
+        if [PostgresType.int2, .int4, .int8].contains(where: { $0.oid == typeOID }), let number = Int64(text) {
             self = .integer(number)
-        } else if let number = Double(text), number.isFinite,
-            typeOID != PostgresType.numeric.oid || text.contains(".") && text.reversed().drop(while: { $0 == "0" }).count <= 16
-        {
+        } else if let number = Double(text), number.isFinite, typeOID != PostgresType.numeric.oid || digits <= 15 {
             self = .real(number)
         }
     }

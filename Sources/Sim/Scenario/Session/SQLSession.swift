@@ -15,7 +15,13 @@ package final class SQLSession {
 
     /// The settings that would change a result, with the only values that are simulated.
     private static let fixedSettings = [
-        "timezone": "utc", "datestyle": "iso", "intervalstyle": "postgres", "patina.dialect": "postgres",
+        "timezone": "utc", "datestyle": "iso", "intervalstyle": "postgres", "patina.dialect": "postgres", "search_path": "public",
+        "standard_conforming_strings": "on",
+    ]
+    private static let ignoredSettings = [
+        "statement_timeout", "lock_timeout", "idle_in_transaction_session_timeout", "application_name", "client_encoding",
+        "client_min_messages", "check_function_bodies", "xmloption", "row_security", "default_tablespace", "default_table_access_method",
+        "work_mem", "maintenance_work_mem", "synchronous_commit",
     ]
 
     let dialect: SQLDialect
@@ -46,7 +52,7 @@ package final class SQLSession {
         return try Self.reporting {
             try currentScope()
             var known = plans[Array(query.sql.utf8)]
-            if known == nil, case let node = try Self.parse(query.postgresText).node, !Self.isIgnored(node) { known = try plan(node) }
+            if known == nil, case let node = try Self.parse(query.postgresText).node, try !isIgnored(node) { known = try plan(node) }
             guard let plan = known else { return QueryAnswer(columns: []) }
             if case .none = query.parameters { plans[Array(query.sql.utf8)] = plan }
             guard !plan.translated.writes else { throw StoreError.notReadOnly }
@@ -100,7 +106,7 @@ package final class SQLSession {
                 guard DDLTranslator.changesSchema(node) else { return nil }
                 throw PostgresError.unsupported("DDL in a workload or a rule", hint: "Use a fault of kind ddl.")
             }
-            return try Self.isIgnored(node) ? nil : plan(node).translated
+            return try isIgnored(node) ? nil : plan(node).translated
         }
     }
 
@@ -129,9 +135,16 @@ package final class SQLSession {
     }
 
     /// Whether a statement only concerns sessions, of which a simulated node has one at a time.
-    private static func isIgnored(_ node: ParseNode) -> Bool {
+    private func isIgnored(_ node: ParseNode) throws -> Bool {
+        for table in node.kind == "LockStmt" ? node.nodes("relations") : [] {
+            let name = table.string("relname") ?? ""
+            guard try currentScope().relation(schema: table.string("schemaname"), name: name) == nil else { continue }
+            throw PostgresError("42P01", "relation \"\(name)\" does not exist")
+        }
         if node.kind == "VariableSetStmt" {
-            guard let value = fixedSettings[node.string("name")?.lowercased() ?? ""] else { return true }
+            let name = node.string("name")?.lowercased() ?? ""
+            if name == "transaction" { return node.nodes("args").allSatisfy { $0.string("defname") == "transaction_isolation" } }
+            guard let value = Self.fixedSettings[name] else { return Self.ignoredSettings.contains(name) }
             return node.nodes("args").allSatisfy { $0.stringValue?.lowercased() == value }
         }
         if node.kind == "SelectStmt", !node.has("fromClause"), !node.has("withClause"), node.nodes("targetList").count == 1,
@@ -141,7 +154,7 @@ package final class SQLSession {
             if name == "set_config" { return call.nodes("args").first?.stringValue == "search_path" }
             return name == "pg_notify" || name == "pg_advisory_xact_lock"
         }
-        return ["LockStmt", "VacuumStmt", "NotifyStmt"].contains(node.kind)
+        return ["LockStmt", "NotifyStmt"].contains(node.kind) || node.kind == "VacuumStmt" && !node.flag("is_vacuumcmd")
     }
 
     private func plan(_ node: ParseNode) throws -> PostgresPlan {
@@ -164,7 +177,7 @@ package final class SQLSession {
     }
 
     private func run(_ entry: ParseTree.Entry, _ execute: Executor) throws -> QueryAnswer {
-        if Self.isIgnored(entry.node) { return QueryAnswer(columns: []) }
+        if try isIgnored(entry.node) { return QueryAnswer(columns: []) }
         guard DDLTranslator.handles(entry.node) else { return try run(plan(entry.node), execute) }
         for step in try DDLTranslator.translate(entry, scope: currentScope(), context: context).steps {
             let catalog = try currentScope().catalog

@@ -32,6 +32,10 @@ extension StarterScenario {
 
         let (earlierProbe, earlierStore) = try stage(folder.migrations.dropLast())
         guard !earlierProbe.tables.isEmpty, let newest = folder.migrations.last else { return }
+        guard !MigrationFolder.hasSeveralTransactions(newest.file.text, dialect: dialect) else {
+            warnings.append("the newest migration has several transactions, so it runs before the workloads start")
+            return
+        }
         let earlier = try StarterScenario(
             name: name, section: section, earlierProbe, earlierStore, isShared: true, preferring: SQLAnalysis(newest.file.text).names)
         do { _ = try earlierStore.migrate(newest.file) } catch {

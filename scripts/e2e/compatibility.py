@@ -1,4 +1,4 @@
-"""Everything that docs/reference/compatibility.md says of Patina holds: each of its rows has a check here, and each check a row."""
+"""Checks each feature of Corrosion. docs/reference/compatibility.md lists those that differ, and each of its rows needs a check here."""
 
 import contextlib
 import itertools
@@ -16,7 +16,6 @@ from doors import Curl
 from expectations import Cluster, admin, ask, command, configured, ends, follow, holds, python, refuses, sql
 from harness import Failure, check, check_equal, run, wait_until
 
-STATES = ("the same", "better", "not yet")
 PAGE = pathlib.Path(__file__).resolve().parents[2] / "docs/reference/compatibility.md"
 NOBODY = "11111111-2222-4333-8444-555555555555"
 ENDLESS = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c"
@@ -450,25 +449,24 @@ def rows():
 
 
 def test_page(workspace):
-    """Three agents do what the page says, row by row."""
-    cluster, listed, problems = Cluster(workspace), set(), []
+    """Three agents pass every check, and the page lists exactly those keys as having no effect about which the agents warn."""
+    cluster, problems = Cluster(workspace), []
     log = "\n".join(agent.log_text() for agent in cluster.agents[1:])
     warned = tuple(re.findall(r"(?:section \[)?([\w.-]+)\]? is accepted, but has no effect", log))
-    for section, names, state in rows():
-        for name in names:
-            listed.add((section, name))
-            # The agents ran with every key, so what has none needs no check of its own.
-            idle_key = section == "Configuration" and name.startswith(warned)
+    for section, checks in CHECKS.items():
+        for name, found in checks.items():
             try:
-                check(state.startswith("no effect" if idle_key else STATES), f"it is said to be {state!r}")
-                check(idle_key or name in CHECKS[section], "a row, and no check")
-                found = CHECKS[section].get(name, [])
                 for verify in found if isinstance(found, list) else [found]:
                     verify(cluster)
             except Failure as failure:
                 problems.append(f"{section}, {name}: {failure}")
-    checked = {(section, name) for section in CHECKS for name in CHECKS[section]}
-    problems += [f"{section}, {name}: a check, and no row" for section, name in sorted(checked - listed)]
-    keys = tuple(f"{name}." for section, name in listed if section == "Configuration")
-    problems += [f"{key}: a key of Corrosion, and no row" for key in sorted(cluster.keys) if not f"{key}.".startswith(keys)]
-    check(not problems, f"{len(problems)} of {len(listed)} rows do not hold:\n" + "\n".join(problems))
+    # Templates have tests of their own.
+    listed = [(section, name, text) for section, names, text in rows() if section != "Templates" for name in names]
+    # The agents ran with every key, so one without an effect needs no check of its own.
+    idle_keys = {name for _, name, text in listed if text.startswith("No effect")}
+    problems += [f"{section}, {name}: a row, and no check" for section, name, _ in listed if name not in {*CHECKS[section], *idle_keys}]
+    keys = sorted({*CHECKS["Configuration"], *idle_keys})
+    problems += [f"{key}: the page and the agent disagree on its effect" for key in keys if key.startswith(warned) != (key in idle_keys)]
+    prefixes = tuple(f"{key}." for key in keys)
+    problems += [f"{key}: a key of Corrosion, and no check" for key in sorted(cluster.keys) if not f"{key}.".startswith(prefixes)]
+    check(not problems, "\n".join(problems))

@@ -202,7 +202,7 @@ def test_nginx(workspace):
 def test_keys_and_rights(workspace):
     """The guide's template waits for its key in an agent, and templates, SQL and prepared queries keep to a token's rights."""
     folder = workspace.directory
-    (folder / "keys.rhai").write_text(block(workspace, "templates.md", 'key("shop/db_url")'))
+    (folder / "keys.rhai").write_text(block(workspace, "../reference/template-language.md", 'key("shop/db_url")'))
     (folder / "both.rhai").write_text('<%= service("web", "blue").len() %> <%= key("missing", "default") %>')
     (port,) = free_ports(1)
     rule = f'[[template]]\nsource = "{folder}/keys.rhai"\ndestination = "{folder}/keys"\ntoken_name = "keys"\n'

@@ -41,12 +41,11 @@ def counted(port: int) -> Scrape:
 
 
 def as_listed(name: str) -> Callable[[Cluster], None]:
-    """An agent has the metric, with Corrosion's type and labels, unless docs/reference/compatibility.md says "not yet": then it has not."""
+    """An agent has the metric, with Corrosion's type and labels, if and only if docs/guides/monitoring.md lists it."""
     def verify(cluster: Cluster) -> None:
-        page = (HERE.parents[1] / "docs/reference/compatibility.md").read_text()
-        (state,) = re.findall(rf"(?m)^\| [^|]*`{name}`[^|]* \| [^|]* \| (.*) \|$", page)
+        page = (HERE.parents[1] / "docs/guides/monitoring.md").read_text()
         found = counted(cluster.metrics_ports[0])
-        if state.startswith("not yet"):
+        if f"`{name}`" not in page:
             return check(name not in found.kinds, "it is there")
         kind, labels = OF_CORROSION[name]
         # There is no compiler for Rust, and no build has a time.

@@ -20,9 +20,9 @@ from nginx import Nginx
 DOCUMENT = "docs/guides/templates.md"
 
 
-def block(workspace, having):
+def block(workspace, having, document=DOCUMENT):
     """The first code block of the tutorial that has this text."""
-    blocks = re.findall(r"```\w*\n(.*?)```", (workspace.root / DOCUMENT).read_text(), re.DOTALL)
+    blocks = re.findall(r"```\w*\n(.*?)```", (workspace.root / document).read_text(), re.DOTALL)
     return next(text for text in blocks if having in text)
 
 
@@ -127,10 +127,10 @@ def test_tutorial(workspace):
 
 
 def test_examples(workspace):
-    """The other example of docs/guides/templates.md gives what it looks like."""
+    """The first example of docs/reference/template-language.md gives what it looks like."""
     agent = Agent(workspace, "one")
     source, destination = workspace.directory / "ports.rhai", workspace.directory / "ports"
-    source.write_text(block(workspace, "listen_"))
+    source.write_text(block(workspace, "listen_", "docs/reference/template-language.md"))
     agent.cli("template", f"{source}:{destination}", "--once")
     check_equal(destination.read_text().split("\n"), ["listen_0 = 8080", "listen_1 = 8081", "listen_2 = 80", "", ""], "the file")
 

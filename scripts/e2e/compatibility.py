@@ -378,8 +378,9 @@ CHECKS = {
         "reload": command("reload"),
         "backup": command("backup", "{0}/backup.db"),
         "restore": command("restore", "{0}/backup.db", *ELSEWHERE),
-        "restore --self-actor-id": command("restore", "{0}/backup.db", "--self-actor-id", *ELSEWHERE),
         "restore --actor-id": command("restore", "{0}/backup.db", "--actor-id", NOBODY, *ELSEWHERE),
+        # This keeps the ID that the previous check has set.
+        "restore --self-actor-id": command("restore", "{0}/backup.db", "--self-actor-id", *ELSEWHERE),
         "cluster members": [
             command("cluster", "members", has='(?s)("addr": ?"127.*){3}'), as_corrosion("cluster", "members", has=r"({\n( [^\n]*\n)+}\n){2}")],
         "cluster membership-states": as_corrosion("cluster", "membership-states", has=r' INFO [^\n]*\n(.*?"state": "Alive"\n}\n){2}'),

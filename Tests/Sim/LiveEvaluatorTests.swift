@@ -70,6 +70,7 @@ import Testing
         let verdict = LiveEvaluator(evidence).evaluate().report
         let groups = ["propagation.", "coverage.", "membership.", "broadcast.", "sync.", "limits.", "faults"]
         let compared = report.metrics.filter { metric in groups.contains { metric.name.hasPrefix($0) } }
+            .filter { !ReportMetrics.onlySimulated.contains($0.name) }
         #expect(compared.count > 25)
         for metric in compared { #expect(verdict.metric(metric.name) == metric.value, "\(metric.name)") }
         #expect((report.metric("propagation.count") ?? 0) > 100)

@@ -14,12 +14,26 @@ import Testing
         var metrics = RunMetrics(nodes: 4)
         // Node 3 is down.
         metrics.acknowledged(version: 1, by: 0, at: at(1_000), others: 2)
-        #expect(metrics.applied(version: 1, of: 0, at: at(1_010), upSince: .zero, quietSince: .zero) == .milliseconds(10))
+        #expect(metrics.applied(version: 1, of: 0, on: 1, at: at(1_010), upSince: .zero, quietSince: .zero) == .milliseconds(10))
         #expect(metrics.coverage.count == 0)
-        #expect(metrics.applied(version: 1, of: 0, at: at(1_020), upSince: .zero, quietSince: .zero) == .milliseconds(20))
-        #expect(metrics.applied(version: 1, of: 0, at: at(9_000), upSince: at(8_000), quietSince: .zero) == nil)
+        #expect(metrics.applied(version: 1, of: 0, on: 2, at: at(1_020), upSince: .zero, quietSince: .zero) == .milliseconds(20))
+        #expect(metrics.applied(version: 1, of: 0, on: 3, at: at(9_000), upSince: at(8_000), quietSince: .zero) == nil)
         #expect(metrics.propagation.count == 2 && metrics.undisturbed.count == 2 && metrics.coverage.count == 1)
         #expect(metrics.propagation.maximumMilliseconds < 21)
+    }
+
+    @Test("metrics: a node that is not ready counts for the last node, but not for the last ready one")
+    func readiness() {
+        var metrics = RunMetrics(nodes: 3)
+        for node in [0, 1, 2, 2] { metrics.caughtUp(node) }
+        metrics.crashed(2, at: at(500))
+        for writer in [0, 2] { metrics.acknowledged(version: 1, by: writer, at: at(1_000), others: 2) }
+        metrics.caughtUp(2)
+        for (writer, node, time) in [(0, 1, 1_010), (0, 2, 1_300), (2, 0, 1_400), (2, 1, 1_400)] {
+            _ = metrics.applied(version: 1, of: writer, on: node, at: at(time), upSince: .zero, quietSince: nil)
+        }
+        #expect(metrics.coverage.count == 2 && metrics.propagation.count == 4 && metrics.unready.count == 3)
+        #expect(metrics.readyCoverage.count == 1 && metrics.readyCoverage.maximum == .milliseconds(10))
     }
 
     @Test("metrics: who was paused, or began after a crash, says nothing about how fast it is noticed")

@@ -62,7 +62,7 @@ def show_slow_peer(patina: str, seeds: int) -> None:
 
 def show_realistic(patina: str, seeds: int) -> None:
     worst = max(each["metrics"]["coverage.p99_ms"] for each in reports(patina, "scale/realistic-propagation", seeds))
-    show("p99 to the last node under loss, crashes and load", f"{worst:.0f} ms", "250 ms", is_met=worst <= 250)
+    show("p99 to the last node under loss, crashes and load", f"{worst:.0f} ms", "200 ms", is_met=worst <= 200)
 
 
 def show_accuracy(patina: str) -> None:

@@ -141,49 +141,6 @@ class Sweep:
         return found
 
 
-class Realistic:
-    """The default broadcast with loss, crashes, load and slow hosts together, beside the best case at the same size."""
-
-    SCENARIO = "scenarios/scale/realistic-propagation.toml"
-    NODES = 100
-    SEEDS = 10
-
-    def __init__(self, sweep: Sweep) -> None:
-        self.simulator = sweep.simulator
-        self.best = sweep.all[self.NODES, "default"]
-        self.seeds = [Run(self.SCENARIO, (f"run.seeds=[{seed}]",), Needs.guessed(self.NODES)) for seed in range(1, self.SEEDS + 1)]
-        self.runs = [self.best, *self.seeds]
-
-    def _results(self) -> list[Result]:
-        results = [result for run in self.seeds if (result := self.simulator.result(run))]
-        return sorted(results, key=lambda result: result.metric("coverage.p99_ms"))
-
-    def text(self) -> list[str]:
-        results, best = self._results(), self.simulator.result(self.best)
-        cases = [("best case", best)] if best else []
-        if results:
-            ranks = {"best": 0, "median": len(results) // 2, "worst": -1}
-            cases += [(f"realistic, {name} of {len(results)} seeds", results[rank]) for name, rank in ranks.items()]
-        rows = [
-            [case, percentiles(result, "coverage"), percentiles(result, "propagation"), f"{1 + result.metric('broadcast.rmr'):.2f}"]
-            for case, result in cases
-        ]
-        return [
-            "## Propagation under realistic conditions", "",
-            *paragraph(
-                f"The same {self.NODES} nodes now have 2% packet loss, 1,000 writes a second, cold connections, 20 µs of CPU time per "
-                "event and disk writes of 2 to 8 ms. Every second, one node crashes and restarts two seconds later. A write counts for the "
-                "last node only if every node that was up at the time receives it before crashing. Crashes and restarts set the "
-                "last node's p99: they delay writes at a few nodes, while the p99 of all deliveries stays close to the best case."),
-            "```sh", str(self.seeds[0]), "```", "",
-            *table(["Conditions", "Last node, p50 / p99 ms", "Any node, p50 / p99 ms", "Payloads per node"], rows),
-            *(f"- `{run.settings[0]}`: {self.simulator.why_missing(run)}." for run in self.seeds if not self.simulator.result(run)), "",
-        ]
-
-    def failures(self) -> list[str]:
-        return [f"{run}: {failure}" for run in self.seeds if (result := self.simulator.result(run)) for failure in result.failures]
-
-
 class Strain:
     """The default broadcast at the sizes that have a goal: with a write of every node, and with loss and crashes."""
 

@@ -12,7 +12,8 @@ import re
 import sys
 
 from membership import Detection, Endurance, Return, Traffic
-from page import Agreement, Library, Realistic, Strain, Sweep, paragraph
+from page import Agreement, Library, Strain, Sweep, paragraph
+from realistic import Realistic
 from simulations import ROOT, Needs, Simulator
 
 
@@ -69,7 +70,7 @@ def main() -> None:
     else:
         sweep = Sweep(simulator, parsed.sweep, parsed.largest)
         parts: list[Sweep | Realistic | Strain | Traffic | Detection | Return | Endurance | Library | Agreement] = [
-            sweep, Realistic(sweep), Strain(sweep), Traffic(sweep), Detection(simulator), Return(simulator),
+            sweep, Realistic(simulator), Strain(sweep), Traffic(sweep), Detection(simulator), Return(simulator),
             Endurance(simulator, parsed.hours), library, Agreement(simulator),
         ]
         simulator.perform([run for part in parts for run in part.runs])

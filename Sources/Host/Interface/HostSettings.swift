@@ -34,7 +34,9 @@ package struct HostSettings: Sendable {
     }
 
     package var features: MemberFeatures {
-        var features: MemberFeatures = [.pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity, .positions]
+        var features: MemberFeatures = [
+            .pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity, .positions, .datagramCopies,
+        ]
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations]) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }

@@ -53,7 +53,7 @@ extension Broadcast {
     /// How long after a membership change the nodes' member lists may differ.
     private static let unsettledTime = Duration.seconds(5)
     /// A region within `nearRoundTrip` is this node's own. A member beyond `farRoundTrip` shows that the cluster has several regions.
-    private static let nearRoundTrip = Duration.milliseconds(8)
+    static let nearRoundTrip = Duration.milliseconds(8)
     private static let farRoundTrip = Duration.milliseconds(30)
     /// The number of members without a region that may found one at the same time. The others wait to see whether one of those is near.
     private static let founders = 3
@@ -134,6 +134,9 @@ extension Broadcast {
             greet(member, now: now, into: &outputs)
         case nil where region != home: return
         case true?, nil:
+            if region != home, let usual = relays.roundTrip(to: region) {
+                lossyLinks.acknowledged(ticket, from: region, after: roundTrip, usual: usual, now: now)
+            }
             relays.measured(roundTrip, to: region)
             if region != 0, roundTrip <= Self.nearRoundTrip, isSearching(among: context.members) { move(to: region, into: &outputs) }
         }

@@ -169,6 +169,26 @@ extension Broadcast {
         let pulls = parcel.isBulky && context.traits(at: place).features.contains(.offers)
         let offer = pulls ? offer(parcel.chunks, as: .routed(route), ticket: ticket) : nil
         send(offer ?? message(parcel, route, ticket: ticket), to: member.address, into: &outputs)
+        if !isCold, lossyLinks.isLossy(region, now: now) {
+            sendCopy(of: parcel, route, to: place, now: now, context: context, into: &outputs)
+        }
+    }
+
+    /// Repeats a small assignment in a datagram, which waits for no retransmission. The copy has no ticket, so it causes no second
+    /// acknowledgement, and the loss of the original is still noticed.
+    private mutating func sendCopy(
+        of parcel: Parcel, _ route: ChunkRoute, to place: MemberTable.Place, now: Instant, context: NodeContext,
+        into outputs: inout [Output]
+    ) {
+        let traits = context.traits(at: place)
+        guard route.tree == .first, !route.isRepair, !parcel.isBulky, !parcel.chunks.isEmpty, parcel.body.count < limits.datagramBytes,
+            traits.features.contains(.datagramCopies), !relays.isCongested(traits.region),
+            relays.roundTrip(to: traits.region) ?? .zero >= LossyLinks.longRoundTrip
+        else { return }
+        let bytes = message(parcel, route)
+        guard bytes.count <= limits.datagramBytes, lossyLinks.spend(bytes.count, now: now) else { return }
+        outputs.append(.sendCopy(to: context.members[place].record.address, bytes: bytes))
+        outputs.append(.measure(.sent(.broadcast, bytes: bytes.count)))
     }
 
     /// Sends an empty assignment, which only asks for an acknowledgement.
@@ -188,6 +208,7 @@ extension Broadcast {
             refreshMap(context)
             let route = ChunkRoute(tree: late.route.tree, assignment: late.route.assignment, isRepair: true)
             if !late.isBulky {
+                if sendsCopies { lossyLinks.missed(late.ticket) }
                 missedAcknowledgement(from: late.member, now: now, context: context, into: &outputs)
             } else if case .region(let name) = route.assignment, late.tried.isEmpty, late.mayDetour, !detours.isUnreachable(name) {
                 // A large chunk may be late just because its link is slow, so an empty assignment tests for a cut.

@@ -30,6 +30,8 @@ public struct Broadcast {
     enum Output {
         /// `bytes` include the envelope.
         case sendMessage(to: Address, bytes: [UInt8])
+        /// An unreliable copy of the preceding message.
+        case sendCopy(to: Address, bytes: [UInt8])
         /// A chunk that the store may not have seen.
         case arrived(Chunk, hops: UInt64, isGraft: Bool)
         /// For `Confirmations`.
@@ -91,6 +93,8 @@ public struct Broadcast {
     var flow = ChunkFlow()
     var contacts = Contacts()
     var detours = Detours()
+    let sendsCopies: Bool
+    var lossyLinks = LossyLinks()
     /// True if the cluster is too small for the regional trees, but has enough regions for a detour.
     var watchesRegions = false
     var nextRegionCheck = Instant(nanoseconds: .min)
@@ -118,6 +122,7 @@ public struct Broadcast {
         usesOffers =
             configuration.attributes.features.contains(.offers) && configuration.broadcast.kind == .trees
             && configuration.broadcast.shape != .learnt
+        sendsCopies = configuration.attributes.features.contains(.datagramCopies)
         offered = OfferedChunks(configuration.limits)
         self.random = random
         home = MemberTraits(configuration.attributes).region

@@ -21,6 +21,8 @@ struct RelayAssignments: Sendable {
     private struct Estimate: Sendable {
         var mean: Int64
         var deviation: Int64
+        /// The round trip without queueing: the smallest sample, which rises slowly in case the path has become longer.
+        var floor: Int64
     }
 
     /// The maximum number of unacknowledged assignments. If a further one is lost, announcements and sync repair it.
@@ -32,6 +34,8 @@ struct RelayAssignments: Sendable {
     private static let silence = Duration.seconds(10)
     /// An allowance for the receiver's processing time.
     private static let slack = Duration.milliseconds(15)
+    /// The most microseconds by which one sample raises `Estimate.floor`.
+    private static let floorStep: Int64 = 20
 
     /// The unacknowledged assignments, in ascending order of ticket.
     private var open: [PendingRelay] = []
@@ -101,12 +105,18 @@ struct RelayAssignments: Sendable {
         // If the path has really become slower, each such sample still nearly doubles the margin.
         let sample = min(roundTrip, timeout(with: region, isCold: false) ?? roundTrip).nanoseconds / 1_000
         guard var estimate = estimates[region] else {
-            if estimates.count < Self.regionsLimit { estimates[region] = Estimate(mean: sample, deviation: sample / 20) }
+            if estimates.count < Self.regionsLimit { estimates[region] = Estimate(mean: sample, deviation: sample / 20, floor: sample) }
             return
         }
         estimate.deviation += (abs(estimate.mean - sample) - estimate.deviation) / 4
         estimate.mean += (sample - estimate.mean) / 8
+        estimate.floor = min(sample, estimate.floor + Self.floorStep)
         estimates[region] = estimate
+    }
+
+    /// True if the round trips to a region show a standing queue, which more traffic would only lengthen.
+    func isCongested(_ region: UInt64) -> Bool {
+        estimates[region].map { Duration.microseconds($0.mean - $0.floor * 5 / 4) > Self.slack } ?? false
     }
 
     /// Nil before the first acknowledgement from the region.

@@ -332,6 +332,7 @@ public struct Node {
             case .sendMessage(let address, let bytes):
                 greetIfReconnecting(address, into: &effects)
                 effects.append(.sendMessage(to: address, bytes: bytes))
+            case .sendCopy(let address, let bytes): effects.append(.sendDatagram(to: address, bytes: bytes))
             case .arrived(let chunk, let hops, let isGraft):
                 // Only sync fetches the writes of a removed host, and only from members that have stored them.
                 if !membership.removals.isEmpty, membership.removals.barring(chunk.id.actor) != nil { return }

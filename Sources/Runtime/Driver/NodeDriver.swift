@@ -275,6 +275,7 @@ final class NodeDriver: @unchecked Sendable {
 
     private func perform(_ effect: Effect, now: Instant) {
         switch effect {
+        case .sendDatagram(let address, let bytes) where Envelope.isBroadcast(bytes): running?.transport.sendCopy(to: address, bytes)
         case .sendDatagram(let address, let bytes): running?.transport.sendDatagram(to: address, bytes)
         case .sendMessage(let address, let bytes):
             compression?.send(bytes, to: address, now: now)

@@ -57,6 +57,7 @@ extension NodeDriver {
     func startSecurity() {
         endpoint?.revoke(revocations.withLock { $0 })
         endpoint?.greeting = { [weak self] in self?.running?.node.greeting }
+        endpoint?.expectedRoundTrip = { [weak self] in self?.running?.node.expectedRoundTrip(to: $0) }
         endpoint?.trust.peerAnswered = { [weak self] address, key, isRefusal in
             self?.loop.execute { [weak self] in
                 self?.withHost { $0.controllers?.peerAnswered(from: address, key: key, isRefusal: isRefusal, now: .now) }

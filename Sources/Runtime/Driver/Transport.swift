@@ -14,6 +14,8 @@ protocol Transport: AnyObject, Sendable {
     var identity: TLSIdentity? { get }
     func sendDatagram(to address: Address, _ bytes: [UInt8])
     func sendMessage(to address: Address, _ bytes: [UInt8])
+    /// Sends a datagram that repeats the preceding message, in a packet of its own. It is dropped unless it can leave promptly.
+    func sendCopy(to address: Address, _ bytes: [UInt8])
     func openSession(_ session: SessionID, to address: Address)
     func writeSession(_ session: SessionID, _ bytes: [UInt8])
     func finishSession(_ session: SessionID)

@@ -81,6 +81,9 @@ public struct QUICConfiguration: Hashable, Sendable {
     var messageLifetime = Duration.seconds(5)
     /// Datagrams that may wait for one peer. Further ones are dropped and counted.
     public var queuedDatagrams = 256
+    /// The datagram copies that may wait on one connection, and for how long. Others are dropped and counted.
+    static let queuedCopies = 16
+    var copyLifetime = Duration.milliseconds(50)
     /// Sessions that may wait for one peer. Further ones are lost at once.
     public var queuedSessions = 256
     /// The bytes of incomplete messages from one connection. A message that would exceed this is refused and counted.

@@ -69,7 +69,8 @@ extension QUICConnection {
         // Only congestion control may cut the handshake short, or `hasSentFinished` could be set after Initial packets alone.
         while batch.total < quantum || !hasSentFinished {
             let destination = batch.reserve(for: packetCapacity)
-            let written = withProbe { writePacket(to: destination, now: now) }
+            var written = withProbe { writePacket(to: destination, now: now) }
+            if written == 0 { written = writeCopy(to: destination, now: now) }
             if written == 0 { break }
             if written < 0 {
                 failure = CInt(written)
@@ -178,7 +179,7 @@ extension QUICConnection {
         while true {
             let written: Int
             if hasCompleted, let datagram = nextDatagram() {
-                written = writeDatagram(datagram, to: destination, now: now.timestamp)
+                written = writeDatagram(datagram, to: destination, endsPacket: false, now: now.timestamp) { peer?.datagrams.popFirst() }
             } else if hasCompleted, hasSpaceForData, let stream = nextStream() {
                 written = writeStream(stream, to: destination, now: now)
             } else {
@@ -206,7 +207,22 @@ extension QUICConnection {
         return nil
     }
 
-    private func writeDatagram(_ datagram: [UInt8], to destination: UnsafeMutablePointer<UInt8>, now: UInt64) -> Int {
+    /// Writes a packet with the next copy. Returns zero if there is none, or if pacing or congestion control holds it back.
+    private func writeCopy(to destination: UnsafeMutablePointer<UInt8>, now: Instant) -> Int {
+        while let copy = copies.first {
+            if now < copy.expiry, copy.bytes.count <= largestDatagram, hasSpaceForData {
+                return writeDatagram(copy.bytes, to: destination, endsPacket: true, now: now.timestamp) { copies.popFirst() }
+            }
+            copies.popFirst()
+            endpoint.counters.datagramsDropped += 1
+        }
+        return 0
+    }
+
+    /// - Parameter dequeue: called if the datagram is in the packet.
+    private func writeDatagram(
+        _ datagram: [UInt8], to destination: UnsafeMutablePointer<UInt8>, endsPacket: Bool, now: UInt64, dequeue: () -> Void
+    ) -> Int {
         var information = ngtcp2_pkt_info()
         var accepted: CInt = 0
         let written = datagram.withUnsafeBufferPointer { bytes in
@@ -214,10 +230,10 @@ extension QUICConnection {
             // ngtcp2 asserts that no vector is empty, so an empty datagram has no vectors.
             return ngtcp2_conn_writev_datagram_versioned(
                 handle, nil, NGTCP2_PKT_INFO_VERSION, &information, destination, packetCapacity, &accepted,
-                UInt32(NGTCP2_WRITE_DATAGRAM_FLAG_MORE), 0, &vector, bytes.isEmpty ? 0 : 1, now)
+                endsPacket ? 0 : UInt32(NGTCP2_WRITE_DATAGRAM_FLAG_MORE), 0, &vector, bytes.isEmpty ? 0 : 1, now)
         }
         if accepted != 0 {
-            peer?.datagrams.popFirst()
+            dequeue()
             endpoint.counters.datagramsSent += 1
         }
         return written

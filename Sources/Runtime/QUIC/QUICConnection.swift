@@ -63,6 +63,8 @@ final class QUICConnection {
     /// Limits the unacknowledged bytes of each session.
     var sessionWindow = DelayWindow()
     var largestDatagram = 0
+    /// Datagrams that repeat a message. They are sent after everything else.
+    var copies = Queue<(bytes: [UInt8], expiry: Instant)>()
     /// Sessions on this connection, and those of them that the peer opened.
     var sessionCount = 0
     var remoteSessionCount = 0
@@ -151,7 +153,9 @@ final class QUICConnection {
         make: (CallbackTarget, inout ngtcp2_settings, inout ngtcp2_transport_params) throws(QUICError) -> (OpaquePointer, [ConnectionID])
     ) throws(QUICError) {
         let configuration = endpoint.configuration
-        var settings = QUICConnection.settings(configuration, now: now)
+        // A server needs no estimate: ngtcp2 repeats its response once when the client repeats its first packet.
+        let retry = HandshakeRetry.delay(roundTrip: role == .client ? endpoint.expectedRoundTrip(remote) : nil)
+        var settings = QUICConnection.settings(configuration, retry: retry, now: now)
         var parameters = QUICConnection.parameters(configuration)
         enrollment?.restrict(&parameters)
         let target = CallbackTarget()
@@ -189,13 +193,13 @@ final class QUICConnection {
         return handle
     }
 
-    private static func settings(_ configuration: QUICConfiguration, now: Instant) -> ngtcp2_settings {
+    private static func settings(_ configuration: QUICConfiguration, retry: Duration, now: Instant) -> ngtcp2_settings {
         var settings = ngtcp2_settings()
         ngtcp2_settings_default_versioned(NGTCP2_SETTINGS_VERSION, &settings)
         // Never set `qlog_write`: it overflows the stack in Debian 12's backport (CVE-2026-40170).
         settings.initial_ts = now.timestamp
-        // The default of 333 ms makes a lost first packet cost a second.
-        settings.initial_rtt = 100_000_000
+        // The first probe timeout is three times this value (RFC 9002, section 6.2.2). The first sample replaces it.
+        settings.initial_rtt = UInt64(retry.nanoseconds / 3)
         settings.handshake_timeout = UInt64(configuration.connectTimeout.nanoseconds)
         if let size = configuration.maximumMTU {
             settings.max_tx_udp_payload_size = size

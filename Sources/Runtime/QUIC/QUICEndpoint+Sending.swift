@@ -40,6 +40,19 @@ extension QUICEndpoint {
         flush(peer)
     }
 
+    /// Sends a datagram that repeats the preceding message. It never shares a packet with that message, and never opens a connection.
+    func sendCopy(to address: Address, _ bytes: [UInt8]) {
+        loop.preconditionCurrent()
+        guard !isClosing, bytes.count <= configuration.limits.datagramBytes, let connection = peers[address]?.active,
+            connection.phase == .established, connection.copies.count < QUICConfiguration.queuedCopies
+        else {
+            counters.datagramsDropped += 1
+            return
+        }
+        connection.copies.append((bytes, .now + configuration.copyLifetime))
+        markDirty(connection)
+    }
+
     /// Opens a session under an unused ID of the caller's choice (`initiator == .node`). A failure is reported as `sessionLost`.
     public func openSession(_ session: SessionID, to address: Address) {
         loop.preconditionCurrent()

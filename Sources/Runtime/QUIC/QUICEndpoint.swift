@@ -46,6 +46,8 @@ public final class QUICEndpoint: @unchecked Sendable {
     var credentialsChanged: () -> Void = {}
     /// Provides the datagram that precedes all messages and sessions on a connection that this endpoint has opened.
     var greeting: () -> [UInt8]? = { nil }
+    /// Provides the round-trip time to an address that is being dialled, if it is known.
+    var expectedRoundTrip: (Address) -> Duration? = { _ in nil }
     var trust = PeerTrust()
     var enrollment = EnrollmentServer()
     private let listener: Listener

@@ -268,7 +268,9 @@ public final class Simulation {
             agents?.handovers.check(outcome, at: host, in: self)
             deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
-        case .caughtUp: agents?.availability.caughtUp(host)
+        case .caughtUp:
+            referee.metrics.caughtUp(host.index)
+            agents?.availability.caughtUp(host)
         case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease: break
         }
     }

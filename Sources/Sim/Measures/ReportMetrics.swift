@@ -14,14 +14,16 @@ package enum ReportMetrics {
     package static let counts = Dictionary(uniqueKeysWithValues: all.filter { [.number, .bytes].contains($0.unit) }.map { ($0.name, $0) })
 
     /// The metrics that only the simulator has. In a live run, connections and queues belong to QUIC and the kernel.
-    package static let onlySimulated = Set((lightBound.metrics + subscription.metrics + copies + outcomes).map(\.name)).union(
+    package static let onlySimulated = Set(
+        ([readyCoverage, unready, lightBound, subscription].flatMap(\.metrics) + copies + outcomes).map(\.name)
+    ).union(
         [
             "audit.rows", "audit.mended", "audit.open", "network.inbox_drops", "network.messages_lost", "network.connections_lost",
             "network.sessions", "transactions.waiting", "tables.merged_while_paused",
         ])
 
     package static let distributions = [
-        propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp, detection, knownDown,
+        propagation, undisturbed, unready, coverage, readyCoverage, lightBound, subscription, confirmation, catchUp, detection, knownDown,
     ]
 
     private static let propagation = DistributionDefinition<RunMetrics>(
@@ -32,9 +34,17 @@ package enum ReportMetrics {
         "propagation.undisturbed", "the same, for writes made while no fault is active and delivered before the next one",
         [.count, .p50, .p99, .max]
     ) { $0.undisturbed }
+    private static let unready = DistributionDefinition<RunMetrics>(
+        "propagation.unready", "a write is acknowledged … it is visible on another node, if that node or the writer was not ready yet",
+        [.count, .p50, .p99, .max]
+    ) { $0.unready }
     private static let coverage = DistributionDefinition<RunMetrics>(
         "coverage", "a write is acknowledged … it is visible on every node that was up at the time", [.count, .p50, .p99]
     ) { $0.coverage }
+    private static let readyCoverage = DistributionDefinition<RunMetrics>(
+        "coverage.ready", "a ready node acknowledges a write … it is visible on every node that was ready at the time",
+        [.count, .p50, .p99]
+    ) { $0.readyCoverage }
     private static let lightBound = DistributionDefinition<RunMetrics>(
         "light_bound", "a write is acknowledged … it could reach the farthest node, if sent directly at the link's median latency",
         [.count, .p50, .p99]
@@ -62,7 +72,7 @@ package enum ReportMetrics {
     ) { $0.witnesses.times }
 
     private static let latencies: [MetricDefinition<RunMetrics>] =
-        [propagation, undisturbed, coverage, lightBound, subscription, confirmation, catchUp].flatMap(\.metrics) + [
+        [propagation, undisturbed, unready, coverage, readyCoverage, lightBound, subscription, confirmation, catchUp].flatMap(\.metrics) + [
             MetricDefinition("catch_up.unfinished", "heals and restarts from which the cluster had not recovered at the end") {
                 Double($0.catchUpsUnfinished)
             }

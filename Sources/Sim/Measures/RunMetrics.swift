@@ -56,6 +56,8 @@ package struct RunMetrics {
     package private(set) var propagation = Histogram()
     package private(set) var undisturbed = Histogram()
     package private(set) var coverage = Histogram()
+    package private(set) var readyCoverage = Histogram()
+    package private(set) var unready = Histogram()
     package var lightBound = Histogram()
     package var subscription = Histogram()
     package var catchUp = Histogram()
@@ -67,11 +69,18 @@ package struct RunMetrics {
     /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Never iterated.
     private var acknowledgements: [[UInt64: Acknowledged]]
     private var crashedAt: [Instant?]
+    /// For each node that is ready, `versionsAcknowledged` when it became so. Unlike a time, this orders simultaneous events.
+    private var readyFrom: [UInt64?]
+    private var readyNodes = 0
 
     private struct Acknowledged {
         let at: Instant
         /// The number of other nodes that were up at that time and do not have the version yet.
         var awaited: Int
+        /// The same for the nodes that were ready; nil if the writer was not.
+        var awaitedReady: Int?
+        /// The number of versions that were acknowledged before.
+        let serial: UInt64
         /// The number of confirmations that its client requested.
         var wanted = 1
     }
@@ -79,6 +88,7 @@ package struct RunMetrics {
     package init(nodes: Int) {
         acknowledgements = Array(repeating: [:], count: nodes)
         crashedAt = Array(repeating: nil, count: nodes)
+        readyFrom = Array(repeating: nil, count: nodes)
     }
 
     package mutating func delivered(bytes: Int) {
@@ -94,9 +104,17 @@ package struct RunMetrics {
     package mutating func struck(_ point: ChaosPoint) { chaos[Int(point.rawValue)] += 1 }
     package func strikes(of point: ChaosPoint) -> UInt64 { chaos[Int(point.rawValue)] }
 
+    /// Records that a node has caught up with a peer. It counts as ready until its process ends.
+    package mutating func caughtUp(_ node: Int) {
+        guard readyFrom[node] == nil else { return }
+        readyFrom[node] = versionsAcknowledged
+        readyNodes += 1
+    }
+
     /// - Parameter others: the number of running nodes besides the writer.
     package mutating func acknowledged(version: UInt64, by node: Int, at now: Instant, others: Int) {
-        acknowledgements[node][version] = Acknowledged(at: now, awaited: others)
+        acknowledgements[node][version] = Acknowledged(
+            at: now, awaited: others, awaitedReady: readyFrom[node] == nil ? nil : readyNodes - 1, serial: versionsAcknowledged)
         versionsAcknowledged += 1
     }
 
@@ -107,7 +125,7 @@ package struct RunMetrics {
     ///   - quietSince: when the last fault ended; nil while one is active.
     /// - Returns: the latency, or nil if the version does not count or was never acknowledged.
     package mutating func applied(
-        version: UInt64, of origin: Int, at now: Instant, upSince: Instant, quietSince: Instant?
+        version: UInt64, of origin: Int, on node: Int, at now: Instant, upSince: Instant, quietSince: Instant?
     ) -> Duration? {
         guard let place = acknowledgements[origin].index(forKey: version) else { return nil }
         let start = acknowledgements[origin].values[place].at
@@ -117,6 +135,13 @@ package struct RunMetrics {
         if let quietSince, quietSince < start { undisturbed.record(latency) }
         acknowledgements[origin].values[place].awaited -= 1
         if acknowledgements[origin].values[place].awaited == 0 { coverage.record(latency) }
+        let write = acknowledgements[origin].values[place]
+        if let awaited = write.awaitedReady, let first = readyFrom[node], first <= write.serial {
+            acknowledgements[origin].values[place].awaitedReady = awaited - 1
+            if awaited == 1 { readyCoverage.record(latency) }
+        } else if readyNodes > 0 {
+            unready.record(latency)
+        }
         return latency
     }
 
@@ -133,7 +158,10 @@ package struct RunMetrics {
     }
 
     /// - Parameter now: nil if the process was already unreachable, so that peers suspected it before the crash.
-    package mutating func crashed(_ node: Int, at now: Instant?) { crashedAt[node] = now }
+    package mutating func crashed(_ node: Int, at now: Instant?) {
+        crashedAt[node] = now
+        if readyFrom[node].take() != nil { readyNodes -= 1 }
+    }
 
     /// When a node crashed, or nil if that crash does not count towards detection time.
     package func crash(of node: Int) -> Instant? { crashedAt[node] }

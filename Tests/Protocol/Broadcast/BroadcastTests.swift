@@ -24,7 +24,7 @@ import Testing
                 case .notify(let notice): notices.append(notice)
                 case .measure(let measurement): measured.append(measurement)
                 // For another machine.
-                case .asked, .confirmed, .sent, .positionAsked, .positionTold, .regionFound, .contacted: break
+                case .asked, .confirmed, .sent, .positionAsked, .positionTold, .regionFound, .contacted, .sendCopy: break
                 }
             }
         }

@@ -40,8 +40,11 @@ final class RegionalNet {
     private(set) var now = Instant.zero
     /// Since the last write.
     private(set) var sent: [Sent] = []
+    private(set) var datagrams: [Sent] = []
     private(set) var measured: [Measurement] = []
     var isLost: (Sent) -> Bool = { _ in false }
+    /// The time that retransmissions or queues add to a message.
+    var delay: (Sent) -> Duration = { _ in .zero }
     let regions: Int
     private var waiting: [(at: Instant, host: Int, event: Broadcast.Event)] = []
     private var versions: UInt64 = 0
@@ -52,7 +55,7 @@ final class RegionalNet {
         _ change: (inout BroadcastConfiguration) -> Void = { _ in }
     ) {
         self.regions = regions
-        let attributes = (0..<regions).map { MemberAttributes(region: "region \($0)", features: [.routes, .detours]) }
+        let attributes = (0..<regions).map { MemberAttributes(region: "region \($0)", features: [.routes, .detours, .datagramCopies]) }
         for number in 0..<count {
             var configuration = Sample.configuration(number)
             configuration.attributes = attributes[number % regions]
@@ -86,7 +89,7 @@ final class RegionalNet {
     /// Commits versions at one moment and lets everything follow. Returns when each other host had the last of them; nil: never.
     @discardableResult
     func write(at origin: Int, versions count: Int = 1, pieces: UInt64 = 1) -> [Duration?] {
-        (sent, measured) = ([], [])
+        (sent, datagrams, measured) = ([], [], [])
         for host in hosts { host.copies = 0 }
         let start = now
         var last: Chunk?
@@ -103,7 +106,7 @@ final class RegionalNet {
 
     /// The hosts but the `silent` ones take turns to write, 500 times a second, and everything follows.
     func writeInTurn(versions count: Int, bytes: Int, silent: Set<Int> = []) {
-        (sent, measured) = ([], [])
+        (sent, datagrams, measured) = ([], [], [])
         let writers = hosts.indices.filter { !silent.contains($0) }
         for turn in 0..<count {
             versions += 1
@@ -137,9 +140,11 @@ final class RegionalNet {
             case .sendMessage(let address, let bytes):
                 let message = Sent(from: number, to: Int(address.low & 0xFFFF), bytes: bytes)
                 sent.append(message)
-                guard hosts.indices.contains(message.to), !isLost(message) else { continue }
-                let event = Broadcast.Event.received(ByteReader(bytes.dropFirst(Envelope.overhead)), from: Sample.address(number))
-                post(event, to: message.to, at: now + .milliseconds(message.to % regions == number % regions ? 1 : 50))
+                transmit(message, after: delay(message))
+            case .sendCopy(let address, let bytes):
+                let datagram = Sent(from: number, to: Int(address.low & 0xFFFF), bytes: bytes)
+                datagrams.append(datagram)
+                transmit(datagram, after: .zero)
             case .arrived(let chunk, _, _):
                 hosts[number].arrivals[chunk.id] = now
                 hosts[number].copies += 1
@@ -152,6 +157,12 @@ final class RegionalNet {
             case .asked, .confirmed, .sent, .positionAsked, .positionTold, .regionFound, .notify: break
             }
         }
+    }
+
+    private func transmit(_ message: Sent, after delay: Duration) {
+        guard hosts.indices.contains(message.to), !isLost(message) else { return }
+        let event = Broadcast.Event.received(ByteReader(message.bytes.dropFirst(Envelope.overhead)), from: Sample.address(message.from))
+        post(event, to: message.to, at: now + delay + .milliseconds(message.to % regions == message.from % regions ? 1 : 50))
     }
 
     private func post(_ event: Broadcast.Event, to host: Int, at instant: Instant) {

@@ -67,6 +67,8 @@ final class LoopbackTransport: Transport, @unchecked Sendable {
         self.listener = listener
     }
 
+    func sendCopy(to address: Address, _ bytes: [UInt8]) { sendDatagram(to: address, bytes) }
+
     func sendDatagram(to address: Address, _ bytes: [UInt8]) {
         counters.datagramsSent += 1
         with(address) { [localAddress] peer in peer.listener?(.datagramReceived(from: localAddress, bytes: bytes)) }

@@ -251,7 +251,7 @@ package final class Referee {
         guard let origin = cluster.node(of: actor) else { return }
         let quietSince = activeFaults == 0 ? lastFaultEnd : nil
         let now = cluster.now
-        let applied = metrics.applied(version: version, of: origin, at: now, upSince: node.upSince, quietSince: quietSince)
+        let applied = metrics.applied(version: version, of: origin, on: node.index, at: now, upSince: node.upSince, quietSince: quietSince)
         guard let latency = applied else { return }
         recorder?.applied(after: latency, at: now)
         guard checks.hasConditions else { return }

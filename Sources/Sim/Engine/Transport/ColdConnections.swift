@@ -25,8 +25,6 @@ struct ColdConnections {
 
     private var connections: [Pair: Connection] = [:]
 
-    /// How long an agent waits for the first packets of a handshake. It doubles with each attempt.
-    private static let waitLimit = Duration.milliseconds(300)
     private static let packetBytes = 1_200
 
     mutating func keep(between host: SimulatedHost, and peer: SimulatedHost) {
@@ -70,7 +68,7 @@ struct ColdConnections {
             case .lost, .corrupted, .queueFull: nil
             }
         }
-        var (start, pause) = (now, Self.waitLimit)
+        var (start, pause) = (now, Duration.zero)
         while start - now < host.settings.machine.connectTimeout {
             // The response contains the certificate and needs two packets.
             if let there = arrival(from: host, to: peer, at: start), let first = arrival(from: peer, to: host, at: there),
@@ -78,7 +76,8 @@ struct ColdConnections {
             {
                 return max(first, second)
             }
-            (start, pause) = (start + pause, pause * 2)
+            pause = pause > .zero ? pause * 2 : HandshakeRetry.delay(roundTrip: host.process?.node.expectedRoundTrip(to: peer.address))
+            start = start + pause
         }
         return nil
     }

@@ -105,7 +105,8 @@ package final class SimulatedTransport {
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             return
         }
-        if checksCertificates, isRefused(between: host, and: hosts[to]) {
+        // As in the agent, the copy of a broadcast message needs that message's connection.
+        if isRefused(between: host, and: hosts[to]) || Envelope.isBroadcast(bytes) && !isConnected(host, to: hosts[to]) {
             return recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
         }
         var departure = departure(from: host, to: to)
@@ -196,6 +197,14 @@ package final class SimulatedTransport {
         host.connections.append(index)
         hosts[to].connections.append(index)
         return index
+    }
+
+    /// True if the current processes of two hosts have completed a handshake.
+    private func isConnected(_ host: SimulatedHost, to peer: SimulatedHost) -> Bool {
+        let index = network.connection(between: host.index, and: peer.index)
+        guard index >= 0, connections[index].isEstablished, connections[index].readyAt <= clock.now else { return false }
+        return connections[index].processID(of: host.index) == host.processID
+            && connections[index].processID(of: peer.index) == peer.processID
     }
 
     enum Attempt {

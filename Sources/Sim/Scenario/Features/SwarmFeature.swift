@@ -24,9 +24,11 @@ package struct SwarmFeature: Sendable {
     var rarity: Int?
     let draw: @Sendable (inout FeatureDraw) -> Void
 
-    /// What only real agents run. The manual's section on the simulator's limits says why.
+    /// What only real agents run. The manual's section on the simulator's limits says why. Datagram copies need more nodes
+    /// than the swarm draws, so `networks/lossy-long-links.toml` covers them.
     package static let leftOut = (
-        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI", "storedExpressions"], recordKinds: [] as [String]
+        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI", "storedExpressions", "datagramCopies"],
+        recordKinds: [] as [String]
     )
 
     package static let all = network + machines + data + controllers + [certificates]

@@ -181,7 +181,7 @@ extension Broadcast {
         into outputs: inout [Output]
     ) {
         let traits = context.traits(at: place)
-        guard route.tree == .first, !route.isRepair, !parcel.isBulky, !parcel.chunks.isEmpty, parcel.body.count < limits.datagramBytes,
+        guard !route.isRepair, !parcel.isBulky, !parcel.chunks.isEmpty, parcel.body.count < limits.datagramBytes,
             traits.features.contains(.datagramCopies), !relays.isCongested(traits.region),
             relays.roundTrip(to: traits.region) ?? .zero >= LossyLinks.longRoundTrip
         else { return }

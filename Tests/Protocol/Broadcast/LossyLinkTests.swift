@@ -25,6 +25,7 @@ import Testing
         write()
         let withCopies = net.sent.count { $0.head != nil }
         #expect(net.datagrams.allSatisfy { $0.head?.count == 1 && $0.head?.ticket == nil })
+        #expect(Set(net.datagrams.map { $0.head?.route.tree }) == [.first, .second])
         net.wait(LossyLinks.memory)
         write()
         #expect(copiedRegions.isEmpty)

@@ -69,7 +69,7 @@ import Testing
     @Test("lossy links: the bytes of copies are limited in each second")
     func budget() {
         var links = LossyLinks()
-        let allowed = [0, 1, 2, 1_000].map { links.spend(LossyLinks.bytesPerSecond / 2, now: Sample.at(milliseconds: $0)) }
+        let allowed = [0, 1, 2, 1_000].map { links.spend(LossyLinks.bytesPerSecond / 2, now: .zero + .milliseconds($0)) }
         #expect(allowed == [true, true, false, true])
     }
 

@@ -21,11 +21,11 @@ import Testing
     @Test("lossy links: after one loss, a region no longer waits for retransmissions, until the loss is forgotten")
     func copies() {
         #expect(write(delaying: [1]) > .milliseconds(200) && copiedRegions.isEmpty)
-        #expect(write(delaying: [1]) < .milliseconds(55) && copiedRegions == [1])
         write()
         let withCopies = net.sent.count { $0.head != nil }
         #expect(net.datagrams.allSatisfy { $0.head?.count == 1 && $0.head?.ticket == nil })
         #expect(Set(net.datagrams.map { $0.head?.route.tree }) == [.first, .second])
+        #expect(write(delaying: [1]) < .milliseconds(55) && copiedRegions == [1])
         net.wait(LossyLinks.memory)
         write()
         #expect(copiedRegions.isEmpty)

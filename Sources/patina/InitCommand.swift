@@ -42,6 +42,9 @@ struct InitCluster: ParsableCommand {
     @Flag(help: "Replicate the schema, so that SQL on any host changes it everywhere. Joining hosts inherit this.")
     var sharedSchema = false
 
+    @Flag(help: "Like --shared-schema, and accept UNIQUE and foreign keys, as ORMs need. Each host enforces them for its own writes.")
+    var localConstraints = false
+
     @OptionGroup var host: HostOptions
     @OptionGroup(title: "Global options") var global: GlobalOptions
 
@@ -50,7 +53,8 @@ struct InitCluster: ParsableCommand {
     func run() async throws {
         try await host.reportingErrors {
             var setup = try host.setup(global)
-            if sharedSchema { setup.settings.append(.sharedSchema) }
+            if sharedSchema || localConstraints { setup.settings.append(.sharedSchema) }
+            if localConstraints { setup.settings.append(ConfigurationEntry("db.constraints", text: "local")) }
             host.print(try setup.found(at: HostAndPort(argument: address), names: host.name, lifetime: lifetime ?? .usual), setup)
             let option = global.namesConfiguration ? " --config \(HostSetup.shellWord(global.configurationPath))" : ""
             Output.error("Then create a token for the other hosts with\n    patina join-token create\(option)")

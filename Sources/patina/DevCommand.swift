@@ -17,7 +17,7 @@ struct DevCluster: ParsableCommand {
         discussion: """
             Each agent is a child process that listens on free ports of 127.0.0.1, with certificates that are generated for this cluster. \
             The files are kept in a temporary folder and deleted on exit, unless you pass --directory. Without --schema, a new cluster \
-            accepts CREATE TABLE and the migrations of an ORM.
+            accepts CREATE TABLE and the migrations of an ORM, and serves DNS and the Consul API.
             """)
 
     @Option(name: [.customShort("n"), .customLong("nodes")], help: ArgumentHelp("The number of agents, from 1 to 64.", valueName: "count"))
@@ -56,10 +56,7 @@ struct DevCluster: ParsableCommand {
             throw Failure("the cluster did not start: \(error)")
         }
 
-        var table = TextTable(columns: [("agent", .left), ("HTTP API", .left), ("gossip", .left), ("files", .left)])
-        for node in cluster.nodes { table.add([node.name, "http://\(node.api)", "\(node.gossip)", node.directory]) }
-        for line in table.lines() { Output.line(line) }
-        Output.line("")
+        Self.printAddresses(of: cluster)
         let (first, last) = (cluster.nodes[0], cluster.nodes[cluster.nodes.count - 1])
         // The name by which the user called this program works in their other terminals, unless it is a relative path.
         let called = ProgramArguments.all[0]
@@ -76,6 +73,13 @@ struct DevCluster: ParsableCommand {
         Output.line("Connect with psql or any other PostgreSQL client:")
         Output.line("  psql postgresql://\(first.postgres)/patina")
         Output.line("")
+        if cluster.servesDiscovery {
+            Output.line("Register a service on one agent, and look it up on another:")
+            Output.line("  \(patina) --config \(HostSetup.shellWord(first.configuration)) service register web --port 8080")
+            Output.line("  dig @\(last.dns.host) -p \(last.dns.port) +short web.service.consul SRV")
+            Output.line("  curl \(last.consul)/v1/health/service/web")
+            Output.line("")
+        }
         Output.line("Check the cluster's health in a terminal or a browser:")
         Output.line("  \(patina) --config \(HostSetup.shellWord(first.configuration)) status")
         Output.line("  http://\(first.api)/cluster")
@@ -90,6 +94,18 @@ struct DevCluster: ParsableCommand {
         Output.error("stopping")
         await cluster.stop()
         await watching.value
+    }
+
+    private static func printAddresses(of cluster: DevelopmentCluster) {
+        var table = TextTable(columns: [("agent", .left), ("HTTP API", .left), ("gossip", .left), ("files", .left)])
+        var listeners = TextTable(columns: [("agent", .left), ("PostgreSQL", .left), ("Consul API", .left), ("DNS", .left)])
+        for node in cluster.nodes {
+            table.add([node.name, "http://\(node.api)", "\(node.gossip)", node.directory])
+            listeners.add([node.name, "\(node.postgres)", "\(node.consul)", "\(node.dns)"])
+        }
+        for shown in cluster.servesDiscovery ? [table, listeners] : [table] {
+            for line in shown.lines() + [""] { Output.line(line) }
+        }
     }
 
     private static func curl(_ node: DevelopmentNode, _ route: String, _ body: String) -> String {

@@ -31,10 +31,12 @@ def test_printed_commands(workspace: Workspace) -> None:
     """Every command and address that `patina dev cluster` prints works as it stands."""
     process, output, _ = start_cluster(workspace, "-n", "2")
     lines = [line.strip() for line in output.read_text().splitlines() if line.startswith("  ")]
-    check_equal(len(lines), 7, f"printed commands and addresses: {lines}")
+    check_equal(len(lines), 10, f"printed commands and addresses: {lines}")
     *commands, page = lines
     printed = [run(["bash", "-c", command]).stdout for command in commands]
     wait_until(lambda: "hello" in run(["bash", "-c", commands[1]]).stdout, 20, "the row reaches the other agent")
+    for lookup in commands[-3:-1]:
+        wait_until(lambda: "8080" in run(["bash", "-c", lookup]).stdout, 60, f"`{lookup}` finds the service", pause=0.1)
     check("node-1" in printed[-1] and "node-2" in printed[-1], f"the status lacks a host: {printed[-1]}")
     with urllib.request.urlopen(page, timeout=10) as response:
         check_equal(response.headers.get_content_type(), "text/html", "the type of the cluster page")

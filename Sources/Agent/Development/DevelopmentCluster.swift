@@ -75,6 +75,9 @@ public actor DevelopmentCluster {
     /// Whether the folder had a shared schema already, which schema files do not change.
     package nonisolated var ignoresSchemaFiles: Bool { layout.earlier?.database.isSchemaShared == true }
 
+    /// Whether the agents serve DNS and the Consul API.
+    package nonisolated var servesDiscovery: Bool { layout.servesDiscovery }
+
     /// Waits until the agent is ready and, with a shared schema, accepts DDL.
     private func waitUntilServing(_ node: DevelopmentNode) async throws {
         let (client, admin) = (AgentClient(address: node.api), AdminClient(path: node.adminSocket))

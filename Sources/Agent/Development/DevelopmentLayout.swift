@@ -14,6 +14,9 @@ public struct DevelopmentNode: Hashable, Sendable {
     public let gossip: Address
     /// The PostgreSQL port.
     public let postgres: Address
+    /// These two are in use only if the cluster `servesDiscovery`.
+    package let consul: Address
+    package let dns: Address
 
     public var configuration: String { directory + "/config.toml" }
     public var database: String { directory + "/patina.db" }
@@ -29,6 +32,8 @@ struct DevelopmentLayout: Sendable {
     let nodes: [DevelopmentNode]
     /// The configuration of an earlier run, if the folder has its databases.
     let earlier: AgentConfiguration?
+    /// Whether the agents serve DNS and the Consul API. Those add tables, so a cluster that follows schema files does without them.
+    private(set) var servesDiscovery = false
 
     /// The schema that a cluster gets when it is given none.
     static let exampleSchema = """
@@ -51,12 +56,12 @@ struct DevelopmentLayout: Sendable {
             isTemporary = true
         }
         do {
-            let ports = try FreePorts.find(3 * configuration.nodes)
+            let ports = try FreePorts.find(5 * configuration.nodes).map(Self.loopback)
             let root = root
             nodes = (0..<configuration.nodes).map { index in
                 DevelopmentNode(
-                    name: "node-\(index + 1)", directory: "\(root)/node-\(index + 1)", api: Self.loopback(ports[3 * index]),
-                    gossip: Self.loopback(ports[3 * index + 1]), postgres: Self.loopback(ports[3 * index + 2]))
+                    name: "node-\(index + 1)", directory: "\(root)/node-\(index + 1)", api: ports[5 * index],
+                    gossip: ports[5 * index + 1], postgres: ports[5 * index + 2], consul: ports[5 * index + 3], dns: ports[5 * index + 4])
             }
             earlier = Files.exists(nodes[0].database) ? try? AgentConfiguration.load(file: nodes[0].configuration) : nil
             try writeFiles(schema: configuration.schema)
@@ -76,7 +81,7 @@ struct DevelopmentLayout: Sendable {
     /// The agents may have another working directory.
     private static func absolute(_ path: String) -> String { path.hasPrefix("/") ? path : "\(Environment.workingDirectory)/\(path)" }
 
-    private func writeFiles(schema: String?) throws {
+    private mutating func writeFiles(schema: String?) throws {
         // Longer paths than this cannot be bound as a Unix socket.
         guard nodes.allSatisfy({ $0.adminSocket.utf8.count <= 100 }) else {
             throw DevelopmentError("the path \(root) is too long for the admin sockets below it: choose a shorter --directory")
@@ -89,6 +94,7 @@ struct DevelopmentLayout: Sendable {
         if schema == nil, !Files.exists(schemaPath) { try write(Self.exampleSchema, to: schemaPath) }
 
         let (ca, isShared) = (try makeCA(), sharesSchema(schemaPath, isGiven: schema != nil))
+        servesDiscovery = isShared
         for node in nodes {
             try Self.makeDirectory(node.directory)
             try makeCertificates(of: node, ca)
@@ -128,6 +134,7 @@ struct DevelopmentLayout: Sendable {
         let bootstrap = nodes.filter { $0 != node }.prefix(3).map { TOMLText.quote($0.gossip.description) }.joined(separator: ", ")
         let names = earlier.map { $0.postgres.listeners.first?.databases ?? [] } ?? [ConfigurationEntry.defaultDatabase]
         let databases = names.isEmpty ? "" : "\ndatabases = [\(names.map(TOMLText.quote).joined(separator: ", "))]"
+        let discovery = "\n\n[api.consul]\naddr = \"\(node.consul)\"\n\n[api.dns]\naddr = \"\(node.dns)\""
         return """
             [db]
             path = \(TOMLText.quote(node.database))
@@ -138,7 +145,7 @@ struct DevelopmentLayout: Sendable {
             cluster_page = true
 
             [api.pg]
-            bind_addr = \(TOMLText.quote(node.postgres.description))\(databases)
+            bind_addr = \(TOMLText.quote(node.postgres.description))\(databases)\(servesDiscovery ? discovery : "")
 
             [admin]
             uds_path = \(TOMLText.quote(node.adminSocket))

@@ -99,7 +99,8 @@ extension AgentClient {
         let answer = try? JSONValue(json: body)
         switch code {
         case .outcomeUnknown:
-            return .open(reason: "the agent's storage has failed: \(answer?["results"]?.array?.first?["error"]?.string ?? code.rawValue)")
+            let reason = answer?["results"]?.array?.first?["error"]?.string ?? code.rawValue
+            return .open(reason: "the agent's storage has failed: \(AgentClientError.shown(reason))")
         case .internalError: return .open(reason: "the agent dropped the request")
         case .idempotencyKeyReused: return .verdict
         default: return answer?["code"] == .string("statement_failed") ? .verdict : .notRun
@@ -115,7 +116,7 @@ extension AgentClient {
             if code == "outcome_unknown"
                 || ["rusqlite: disk I/O error", "the answer under the idempotency key"].contains(where: reason.hasPrefix)
             {
-                return .open(reason: "the agent's storage has failed: \(reason)")
+                return .open(reason: "the agent's storage has failed: \(AgentClientError.shown(reason))")
             }
             let isOfStatement = reason.hasPrefix("rusqlite: ") && (reason.contains("no such ") || reason.contains("constraint failed"))
             return status == 422 || status == 500 && (code == "statement_failed" || isOfStatement) ? .verdict : .notRun

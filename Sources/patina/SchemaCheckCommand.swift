@@ -54,10 +54,11 @@ struct SchemaCheckCommand: ParsableCommand {
             throw Failure("\(path)\(line.map { ":\($0)" } ?? ""): \(reason)")
         }
         if rewrite { return try printRewritten(check) }
-        format.print(report: report(check).text + "\n") { printOutcome(check) }
+        let needsShared = (try? SchemaSeed(files)) != nil
+        format.print(report: report(check, needsShared: needsShared).text + "\n") { printOutcome(check) }
         Output.flush()
         guard check.refusal != nil else { return }
-        if !isShared, !format.isChosen, try SchemaSeed(files) != nil {
+        if !isShared, !format.isChosen, needsShared {
             Output.line("\nThe shared schema accepts these files as they are. To check them for it, pass --shared.")
             Output.flush()
         }
@@ -96,7 +97,7 @@ struct SchemaCheckCommand: ParsableCommand {
             ("accepted", .boolean(false)), ("rewrites", .array([])), ("tables", .array([])), ("violations", .array([violation])))
     }
 
-    private func report(_ check: SchemaCheck) -> JSONValue {
+    private func report(_ check: SchemaCheck, needsShared: Bool) -> JSONValue {
         let tables = check.tables.map { table in
             JSONValue.members(
                 ("accepted", .boolean(table.isAccepted)), ("file", .string(table.file)), ("key", .array(table.key.map { .string($0) })),
@@ -114,6 +115,6 @@ struct SchemaCheckCommand: ParsableCommand {
         }
         return .members(
             ("accepted", .boolean(check.refusal == nil)), ("rewrites", .array(rewrites)), ("tables", .array(tables)),
-            ("violations", .array(violations)))
+            ("violations", .array(violations)), ("needs_shared", .boolean(needsShared)))
     }
 }

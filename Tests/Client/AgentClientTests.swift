@@ -84,7 +84,7 @@ struct AgentClientTests {
             #expect(failed.status == 500 && failed.reason == "rusqlite: no such table: t")
             #expect(
                 failed.text.hasPrefix("POST http://127.0.0.1:")
-                    && failed.text.hasSuffix("/v1/transactions: 500, rusqlite: no such table: t"))
+                    && failed.text.hasSuffix("/v1/transactions: 500, no such table: t"))
             let empty = try #require(await refusal { () throws(AgentClientError) in try await client.execute([]) })
             #expect(empty.status == 400 && empty.reason == "at least 1 statement is required")
             let query = try #require(await refusal { () throws(AgentClientError) in _ = try await client.query("A").all() })

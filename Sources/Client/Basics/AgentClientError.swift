@@ -37,7 +37,7 @@ public enum AgentClientError: Error, Hashable, Sendable, CustomStringConvertible
         case .refused(let request, let status, let reason):
             status == 200
                 ? "\(request): the query failed after its first rows: \(reason)"
-                : "\(request): \(status), \(reason.isEmpty ? "no reason given" : reason)\(Self.advice(status))"
+                : "\(request): \(status), \(reason.isEmpty ? "no reason given" : Self.shown(reason))\(Self.advice(status))"
         case .lost(let request, let reason) where request.hasSuffix(Self.transactionsPath):
             "\(request): the transaction is committed, but its rows are gone: \(reason). Do not send it again: read them from the table"
         case .lost(let request, let reason):
@@ -66,7 +66,7 @@ extension AgentClientError {
         switch self {
         case .unreachable(_, let reason), .broken(_, let reason), .lost(_, let reason), .malformed(_, let reason), .misuse(let reason):
             reason
-        case .refused(_, let status, let reason): "\(status) \(reason)"
+        case .refused(_, let status, let reason): "\(status) \(Self.shown(reason))"
         case .cancelled: description
         }
     }
@@ -87,6 +87,9 @@ extension AgentClientError {
         case .malformed, .tooLong: self = .malformed(request: place, reason: error.description)
         }
     }
+
+    /// An agent's text without the prefix that it keeps for programs that were written for Corrosion.
+    static func shown(_ reason: String) -> String { String(reason.trimmingPrefix("rusqlite: ")) }
 
     /// The error for an unsuccessful response. Agents give the reason as plain text, as `{"error":…}`, or for a transaction as
     /// `{"results":[{"error":…}]}`.

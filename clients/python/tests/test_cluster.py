@@ -3,18 +3,20 @@
 import os
 import signal
 import socket
+import subprocess
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import httpx
 import pytest
 from harness import wait_until
 from stand_ins import PATIENCE
 
 from patina_client import ConnectionFailed
 from patina_client.launching import free_port
-from pytest_patina import Cluster, ClusterError, admin
+from pytest_patina import Cluster, ClusterError, Node, admin
 from pytest_patina.relay import Relay
 
 SCHEMA = "CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT '')"
@@ -121,7 +123,8 @@ def test_a_port_that_was_taken_meanwhile(monkeypatch: pytest.MonkeyPatch, tmp_pa
         ({"nodes": 0}, ValueError, "1 to 64 nodes"),
         ({"settings": {"gossip": {"bootstrap": []}}}, ValueError, r"sets gossip\.bootstrap itself"),
         ({"schema": "missing.sql"}, FileNotFoundError, r"no schema file /.*missing\.sql"),
-        ({"nodes": 2, "sql": "CREATE TABLE keyless (a)"}, ClusterError, r"(?s)node 0 has not started.*keyless"),
+        ({"nodes": 2, "sql": "CREATE TABLE keyless (a)", "settings": {"db.schema": "files"}}, ClusterError, r"(?s)not started.*keyless"),
+        ({"nodes": 1, "sql": "CREATE TABLE broken (a,, b)"}, ClusterError, r"(?s)node 0 has not started.*syntax error"),
     ],
 )
 def test_what_cannot_start(options: dict[str, Any], kind: type[Exception], words: str) -> None:
@@ -152,3 +155,53 @@ def test_the_relay_passes_on_what_members_of_one_side_send() -> None:
 def test_clients_know_every_spelling_of_the_token(key: str) -> None:
     with Cluster(1, settings={key: "secret"}) as cluster:
         assert cluster[0].client.query("SELECT 1").all() == [(1,)]
+
+
+def psql(node: Node, statement: str) -> str:
+    return subprocess.check_output(["psql", "-XqAtw", node.pg_url, "-c", statement], text=True, timeout=PATIENCE).strip()
+
+
+def resolve(node: Node, name: str) -> str:
+    host, port = node.dns_address
+    return subprocess.run(["dig", f"@{host}", "-p", str(port), "+short", name], capture_output=True, text=True, check=False).stdout.strip()
+
+
+def test_the_postgres_url_has_the_token(cluster: Cluster) -> None:
+    assert psql(cluster[0], "SELECT count(*) FROM notes") == "0"
+
+
+def test_an_application_without_schema_files() -> None:
+    with Cluster(3) as cluster:
+        first, second, third = cluster
+        psql(third, "CREATE TABLE users (id serial PRIMARY KEY, email text UNIQUE); INSERT INTO users (email) VALUES ('a')")
+        service = {"Name": "web", "Address": "192.0.2.1"}
+        httpx.put(f"{third.consul_url}/v1/agent/service/register", json=service, trust_env=False, timeout=PATIENCE).raise_for_status()
+        cluster.settle()
+        assert psql(first, "SELECT email FROM users") == "a"
+        wait_until(lambda: resolve(second, "web.service.consul") == "192.0.2.1", PATIENCE, "the service is found")
+
+        third.remove()
+        cluster.settle()
+        assert [host["host"] for host in second._ask({"Cluster": "Removed"})[0]["hosts"]] == ["node-2"]
+        wait_until(lambda: not resolve(second, "web.service.consul"), PATIENCE, "the service is gone")
+        third.start()
+        second.kill()
+        second.remove()
+        cluster.settle()
+        with pytest.raises(ClusterError, match="no other member is running"):
+            first.remove()
+
+        first.stop()
+        with socket.socket(type=socket.SOCK_DGRAM) as stranger:
+            stranger.bind(first.dns_address)
+            first.start()
+            assert first.dns_address != stranger.getsockname()
+        assert psql(first, "SELECT email FROM users") == "a"
+
+
+def test_tables_that_need_the_shared_schema() -> None:
+    sql = "CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT NOT NULL UNIQUE); CREATE TABLE keyless (a)"
+    with Cluster(2, sql=sql, settings={"api.pg": {"addr": "127.0.0.1:0", "databases": ["shop"]}}) as cluster:
+        psql(cluster[1], "INSERT INTO notes VALUES (1, 'a')")
+        cluster.settle()
+        assert notes(cluster) == [[1], [1]]

@@ -20,6 +20,7 @@ from stand_ins import Stage, loses, passes
 
 from patina_client import Client, Reconnect, dbapi
 from patina_client.testing import LocalAgent
+from pytest_patina import Cluster
 
 SCHEMA = """
 CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY, text TEXT NOT NULL DEFAULT '', at DATETIME, data BLOB);
@@ -186,7 +187,7 @@ def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Cli
 @pytest.mark.parametrize(
     ("operation", "params", "kind"),
     [
-        ("CREATE TABLE t (a)", (), dbapi.NotSupportedError),
+        ("CREATE TABLE t (a)", (), dbapi.ProgrammingError),
         ("ROLLBACK", (), dbapi.NotSupportedError),
         ("SELECT * FROM absent", (), dbapi.ProgrammingError),
         ("DELETE FROM absent", (), dbapi.ProgrammingError),
@@ -202,6 +203,30 @@ def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Cli
 def test_errors(local: LocalAgent, operation: str, params: Any, kind: type[Exception]) -> None:
     with dbapi.connect(local.url, autocommit=True) as connection, pytest.raises(kind):
         connection.execute(operation, params)
+
+
+def test_ddl_with_a_shared_schema() -> None:
+    with Cluster(1) as cluster, dbapi.connect(cluster[0].url) as connection:
+        for end in (connection.rollback, connection.commit):
+            connection.execute("CREATE TABLE t (a)")
+            connection.execute("INSERT INTO t VALUES (1)")
+            end()
+        connection.autocommit = True
+        connection.execute("ALTER TABLE t ADD COLUMN b DEFAULT 2")
+        assert connection.execute("SELECT a, b FROM t").fetchall() == [(1, 2)]
+        with pytest.raises(dbapi.NotSupportedError, match="nothing is rolled back"):
+            connection.rollback()
+
+        engine, tables = sa.create_engine(cluster[0].url.replace("http", "patina")), sa.MetaData()
+        sa.Table("users", tables, sa.Column("id", sa.Integer, primary_key=True), sa.Column("email", sa.Text, unique=True))
+        sa.Table("posts", tables, sa.Column("id", sa.Integer, primary_key=True), sa.Column("by", sa.ForeignKey("users.id"), index=True))
+        tables.create_all(engine)
+        assert sa.inspect(engine).has_table("posts")
+        tables.drop_all(engine)
+        assert not sa.inspect(engine).has_table("posts")
+        pandas.DataFrame({"a": [1, 2]}).to_sql("frame", engine)
+        assert list(pandas.read_sql("frame", engine).a) == [1, 2]
+        engine.dispose()
 
 
 def test_lost_answers(common: Any, stage: Stage) -> None:

@@ -41,6 +41,7 @@ def test_failed_writes(local: LocalAgent, sql: str, code: str, phrase: str) -> N
         client.execute(sql)
     assert (caught.value.status, caught.value.code) == (500, code)
     assert re.search(phrase, caught.value.reason)
+    assert "rusqlite" not in str(caught.value)
 
 
 def test_an_error_after_the_first_row_has_a_code(local: LocalAgent) -> None:

@@ -111,7 +111,7 @@ def test_columns_of_one_name() -> None:
     ("status", "body", "text"),
     [
         (400, b'{"error":"no such table: t"}', r"no such table: t \(status 400\)"),
-        (500, b'{"results":[{"error":"rusqlite: full"}],"version":null}', "rusqlite: full"),
+        (500, b'{"results":[{"error":"rusqlite: full"}],"version":null}', "^full"),
         (401, b"", "requires a valid token"),
         (503, b"max concurrency limit reached", "try again later"),
         (502, b"", "no reason was given"),

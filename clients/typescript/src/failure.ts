@@ -121,7 +121,9 @@ export function refusal(place: string, response: Response, body: string | undefi
   const isJSON = typeof said === "string";
   const reason = (isJSON ? said : body?.trim().slice(0, longestText)) || statusText || "no reason given";
   const hint = hasPassword && status === 400 && !isJSON ? aboutPassword : advice[status] ?? "";
-  const error = new RequestError(`${place}: ${status}, ${reason}${hint}`, status, reason, code ?? json?.code);
+  // Agents keep this prefix for programs that were written for Corrosion.
+  const shown = reason.replace(/^rusqlite: /, "");
+  const error = new RequestError(`${place}: ${status}, ${shown}${hint}`, status, reason, code ?? json?.code);
   if (code !== undefined) {
     known.set(error, {
       isNotRun: code !== "outcome_unknown" && code !== "internal_error",

@@ -42,7 +42,7 @@ Deno.test("transactions and queries", async (test) => {
     await rejects(client.execute(["DELETE FROM notes", "INSERT INTO missing VALUES (1)"]), (error) => {
       ok(error instanceof RequestError);
       equal([error.status, error.isTemporary], [500, false]);
-      ok(error.message.includes("/v1/transactions: 500, ") && error.message.includes("no such table: missing"), error.message);
+      ok(error.message.includes("/v1/transactions: 500, no such table: missing"), error.message);
       return true;
     });
     equal(await client.query("SELECT count(*) FROM notes").arrays().one(), [2]);

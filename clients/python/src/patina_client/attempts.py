@@ -109,7 +109,7 @@ def _may_have_run(error: Break | PatinaError) -> bool:
 
 
 def _unknown(error: Break | PatinaError, agent: Agent, request: Request) -> OutcomeUnknown:
-    reason = f"status {error.status}: {error.reason:.200}" if isinstance(error, RequestFailed) else str(error)
+    reason = f"status {error.status}: {error.reason.removeprefix('rusqlite: '):.200}" if isinstance(error, RequestFailed) else str(error)
     unknown = (_Garbled if isinstance(error, UnexpectedAnswer) else OutcomeUnknown)(
         f"POST {agent.url}/v1/transactions: no answer ({reason}): the transaction may be committed or not: "
         f"check before you write again, or send it to the same agent with key={request.key!r}"

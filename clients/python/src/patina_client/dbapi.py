@@ -1,7 +1,7 @@
 """DB-API 2.0 (PEP 249). An agent runs a transaction in one request and cannot keep one open, so there are two modes:
 
-By default, writes are buffered. `commit` sends them as one transaction, and `rollback` discards them. Until the commit, `rowcount` is
--1, and a read or a write with RETURNING raises `NotSupportedError`.
+By default, writes and DDL are buffered. `commit` sends them as one transaction, and `rollback` discards them. Until the commit,
+`rowcount` is -1, and a read or a write with RETURNING raises `NotSupportedError`.
 
 With `autocommit`, each statement is committed immediately and has its rows, `rowcount` and `lastrowid`. A `rollback` that would have to
 undo a write raises `NotSupportedError`.
@@ -353,11 +353,9 @@ class Cursor:
         self.description, self.rowcount, self.lastrowid = None, -1, None
         if not isinstance(operation, str) or not (words := sql.words(operation)):
             raise ProgrammingError(f"{operation!r:.100} is not a statement")
-        if words[0] in ("CREATE", "DROP", "ALTER"):
-            raise NotSupportedError(f"{words[0]} is not allowed: tables are declared in the schema files of the agents (db.schema_paths)")
         if words[0] in ("BEGIN", "COMMIT", "END") or (words[0] == "ROLLBACK" and "TO" not in words):
             raise NotSupportedError(f"{words[0]} is not allowed: call commit() and rollback() of the connection")
-        if words[0] not in sql.READS | sql.WRITES | {"SAVEPOINT", "RELEASE", "ROLLBACK", "ANALYZE"}:
+        if words[0] not in sql.READS | sql.WRITES | sql.DDL | {"SAVEPOINT", "RELEASE", "ROLLBACK", "ANALYZE"}:
             raise ProgrammingError(f"an agent runs no statement that begins with {words[0]}")
         return words
 
@@ -391,7 +389,7 @@ class Cursor:
         except CommitUnknown:
             connection._count += 1
             raise
-        connection._count += bool(done.rows_affected)
+        connection._count += bool(done.rows_affected) or done.version is not None
         self.rowcount = done.rows_affected if words[0] in sql.WRITES else -1
         if done.rows_lost:
             raise RowsLost("the statement is committed, but its first answer was lost, and its rows with it: read them again")

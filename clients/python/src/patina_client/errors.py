@@ -39,7 +39,7 @@ class RequestFailed(PatinaError):
         self.status = status
         """The HTTP status; 200 when the error came in the middle of an answer."""
         self.reason = message
-        """What the agent said, such as `no such table: notes`."""
+        """The agent's exact text, such as `no such table: notes`. That of a transaction may start with Corrosion's `rusqlite: `."""
         self.code = code
         """The kind of error, such as `constraint_failed` (docs/reference/errors.md). None from proxies and most older agents."""
 

@@ -181,7 +181,8 @@ def failure(status: int, body: bytes, code: str | None = None) -> RequestFailed:
             reason, is_agents = str(said), True
         case _:
             reason, is_agents = body[:2000].decode(errors="replace").strip(), False
-    text = reason or "no reason was given"
+    # Agents keep this prefix for programs that were written for Corrosion.
+    text = reason.removeprefix("rusqlite: ") or "no reason was given"
     if status == 401:
         text = "the agent requires a valid token: pass the one in its api.authorization, or a named token"
     if status in (502, 503, 504):

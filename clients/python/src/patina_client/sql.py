@@ -13,6 +13,7 @@ _LEXEME = re.compile(
 
 READS = frozenset({"SELECT", "VALUES", "PRAGMA", "EXPLAIN"})
 WRITES = frozenset({"INSERT", "REPLACE", "UPDATE", "DELETE"})
+DDL = frozenset({"CREATE", "DROP", "ALTER"})
 
 
 def words(sql: str) -> list[str]:

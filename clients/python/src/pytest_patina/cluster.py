@@ -14,6 +14,7 @@ from . import admin
 from .lifeline import Lifeline
 from .node import OWN_KEYS, Node, wait
 from .relay import Relay
+from .running import run
 
 NODES = 3
 NODES_MAXIMUM = 64
@@ -29,7 +30,8 @@ class Cluster:
     """A cluster of agents that is ready when the constructor returns. The agents end with `close`, or whenever this process ends.
 
     - `nodes`: 1 to 64.
-    - `schema`: schema files or directories. `sql`: additional schema text.
+    - `schema`: schema files or directories. `sql`: additional schema text. Without either, or if the tables need it, the cluster has a
+      shared schema with local constraints, and accepts DDL.
     - `settings`: configuration for every agent, such as `{"db.local_keys": ["notes"]}`.
     - `timeout`: the seconds allowed to start, stop or settle, after which `ClusterError` is raised.
     - `directory`: an empty directory in which the agents' files are kept. Without it they are removed.
@@ -65,11 +67,15 @@ class Cluster:
                 files.append(folder / "schema.sql")
                 files[-1].write_text(sql, encoding="utf-8")
             keys["db.schema_paths"] = files
+            keys = _schema_settings(found, files, folder, keys.get("db.schema")) | keys
+            self._is_shared = keys.get("db.schema") == "shared"
             lifeline = stack.enter_context(contextlib.closing(Lifeline()))
             self._relay = stack.enter_context(contextlib.closing(Relay(nodes)))
             for number in range(nodes):
                 self.nodes.append(node := Node(number, folder / f"node-{number}", keys, found, timeout, self._relay, lifeline))
                 stack.callback(node._close)
+            for node in self.nodes:
+                node._peers = [peer for peer in self.nodes if peer is not node]
                 node._launch()
             for node in self.nodes:
                 node._await_start()
@@ -150,7 +156,7 @@ class Cluster:
     def _unsettled(self, wants_ready: bool = False) -> str | None:
         __tracebackhide__ = True
         running = [node for node in self.nodes if node._is_wanted()]
-        first: dict[int, tuple[Node, admin.Versions]] = {}
+        first: dict[int, tuple[Node, admin.Versions, object]] = {}
         for node in running:
             side = self._sides[node.number]
             try:
@@ -158,6 +164,7 @@ class Cluster:
                 # A client gets its response just before the node learns of the transaction. Until then, this check fails.
                 node._ask({"Sync": "CheckBookieConsistency"})
                 has = admin.versions(node._ask({"Sync": "Generate"})[0])
+                schema = node._ask({"Schema": {"action": "status"}})[0] if self._is_shared else {"hosts": []}
             except OSError as error:
                 return f"{node} says: {error}"
             alive = {member["address"] for member in members if member["state"] == "alive"}
@@ -165,10 +172,26 @@ class Cluster:
                 return f"{node} does not see {unknown[0]} as alive"
             if wants_ready and not any(member["self"] and member["caught_up"] for member in members):
                 return f"{node} has not caught up"
-            other, theirs = first.setdefault(side, (node, has))
+            if wants_ready and self._is_shared and (schema["refusal"] or not schema["shared"]):
+                return f"{node} does not accept DDL: {schema['refusal'] or 'the schema is not seeded'}"
+            # A node applies a schema change some time after it has received the transaction.
+            tables = [(host["schema"], host["waiting_tables"]) for host in schema["hosts"] if host["self"]]
+            other, theirs, their_tables = first.setdefault(side, (node, has, tables))
             if has != theirs:
                 return f"{other} and {node} do not have the same transactions; are writes still running?"
+            if tables != their_tables:
+                return f"{other} and {node} have not applied the same schema changes"
         return None
+
+
+def _schema_settings(executable: str, files: list[Path], folder: Path, chosen: object) -> dict[str, object]:
+    """The defaults of `patina dev cluster`. Invalid files are left to the agents, which explain the error."""
+    if files and chosen in (None, "shared"):
+        report = run([executable, "schema", "check", "--shared", "--json", *map(str, files)], folder).document
+        is_shared = bool(report and report.get("needs_shared"))
+    else:
+        is_shared = chosen is None
+    return {"db.schema": "shared", "db.constraints": "local"} if is_shared else {}
 
 
 def listed(paths: Paths) -> list[AnyPath]:

@@ -6,12 +6,14 @@ import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
+from urllib.parse import quote
 
 from patina_client import Client, PatinaError
 from patina_client.launching import STARTS, free_port, write_configuration
 
 from . import admin
 from .lifeline import Lifeline
+from .listeners import Listeners
 from .relay import LOOPBACK, Relay
 
 LOG_END_BYTES = 8_000
@@ -41,7 +43,7 @@ def wait(obstacle: Callable[[], str | None], timeout: float, goal: str) -> None:
 
 
 class Node:
-    """An agent with its own directory. Its data, `url` and `client` stay the same across restarts."""
+    """An agent with its own directory. Its data, its URLs and `client` stay the same across restarts."""
 
     def __init__(
         self, number: int, directory: Path, settings: Mapping[str, object], executable: str, timeout: float, relay: Relay, line: Lifeline
@@ -53,33 +55,42 @@ class Node:
         self._executable, self._timeout, self._relay, self._lifeline = executable, timeout, relay, line
         self._process: subprocess.Popen[bytes] | None = None
         self._log_start = 0
+        self._peers: list[Node] = []
+        """The other members of the cluster."""
+        self._is_removed = False
         directory.mkdir()
         (directory / "agent.log").touch()
-        # Bound but never listening. The agent can bind the same port, and no other program gets it while the agent is down.
-        self._reserved = socket.socket()
-        self._reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        self._reserved.bind((LOOPBACK, 0))
-        api = f"{LOOPBACK}:{self._reserved.getsockname()[1]}"
-        self.url = f"http://{api}"
+        self._listeners = Listeners(settings)
+        self.url = f"http://{self._listeners.address('http')}"
         """For the program under test, or for an `AsyncClient`."""
         token = next((settings[key] for key in TOKEN_KEYS if key in settings), None)
         self.client = Client(self.url, token=token if isinstance(token, str) else None)
+        login = f"patina:{quote(token, safe='')}@" if isinstance(token, str) else ""
+        names = settings.get("api.pg.databases") or "patina"
+        database = quote(str(names[0] if isinstance(names, list | tuple) else names), safe="")
+        self.pg_url = f"postgresql://{login}{self._listeners.address('pg')}/{database}"
+        """For a PostgreSQL driver. It includes the token of `api.authorization`."""
+        self.consul_url = f"http://{self._listeners.address('consul')}"
+        """For a Consul client, as in `CONSUL_HTTP_ADDR`."""
         self._settings = {
             "log.colors": False,
             "gossip.host_name": f"node-{number}",
             **settings,
             "db.path": directory / "patina.db",
-            "api.bind_addr": api,
             "admin.uds_path": admin.SOCKET,
             "gossip.plaintext": True,
             "gossip.external_addr": self._address,
-            "gossip.bootstrap": [f"{LOOPBACK}:{port}" for other, port in enumerate(relay.ports) if other != number],
             # Unique among this machine's clusters, so a stray datagram to a port's next owner cannot join two of them.
             "gossip.cluster_id": relay.ports[0],
         }
 
     def __repr__(self) -> str:
         return f"node {self.number}"
+
+    @property
+    def dns_address(self) -> tuple[str, int]:
+        """The host and port of the DNS server. The port changes only if another program takes it while the agent is down."""
+        return self._listeners.host_and_port("dns")
 
     @property
     def is_running(self) -> bool:
@@ -116,6 +127,24 @@ class Node:
         self.stop()
         self.start()
 
+    def remove(self) -> None:
+        """Stops the agent, and removes it for good, like `patina cluster remove` on the first other node that is running.
+
+        `settle` waits until the others know. If the node is started again, they refuse it, and `settle` ignores it.
+        """
+        __tracebackhide__ = True
+        if not (peer := next((peer for peer in self._peers if peer._is_wanted()), None)):
+            raise ClusterError(f"{self} cannot be removed, because no other member is running")
+        self.stop()
+        try:
+            # A node that was killed or cut off may still count as alive.
+            peer._ask({"Cluster": {"Remove": {"name": self._address, "force": True, "wait_secs": 0}}})
+        except OSError as error:
+            raise ClusterError(f"{peer} has not removed {self}: {error}") from None
+        self._is_removed = True
+        for other in self._peers:
+            other._peers = [each for each in other._peers if each is not self]
+
     def log(self) -> str:
         """Returns the agent's log from all its starts."""
         return (self.directory / "agent.log").read_text(encoding="utf-8", errors="replace")
@@ -131,7 +160,9 @@ class Node:
 
     def _launch(self) -> None:
         port = free_port(socket.SOCK_DGRAM)
-        write_configuration(self.directory / "config.toml", {**self._settings, "gossip.bind_addr": f"{LOOPBACK}:{port}"})
+        self._listeners.replace_taken()
+        gossip = {"gossip.bind_addr": f"{LOOPBACK}:{port}", "gossip.bootstrap": [peer._address for peer in self._peers]}
+        write_configuration(self.directory / "config.toml", {**self._settings, **self._listeners.settings, **gossip})
         self._relay.connect(self.number, port)
         with (self.directory / "agent.log").open("ab") as log:
             self._log_start = log.tell()
@@ -152,14 +183,17 @@ class Node:
     def _silence(self) -> str | None:
         try:
             self._ask("Ping")
-            socket.create_connection(self._reserved.getsockname(), self._timeout).close()
+            for address in self._listeners.reserved:
+                socket.create_connection(address, self._timeout).close()
         except OSError as error:
-            return f"it does not answer ({error})"
+            return f"it does not answer on all its ports ({error}); its log ends with\n{self._log_end(self._log_start)}"
         return None
 
     def _is_wanted(self) -> bool:
-        """Returns False if the test stopped the agent. Raises if it exited for any other reason."""
+        """Returns False if the test stopped or removed the agent. Raises if it exited for any other reason."""
         __tracebackhide__ = True
+        if self._is_removed:
+            return False
         if self._process and (code := self._process.poll()) is not None:
             how = f"signal {-code}" if code < 0 else f"exit code {code}"
             raise ClusterError(f"{self} has ended with {how}, and the test has not stopped it:\n{self._log_end(self._log_start)}")
@@ -171,4 +205,4 @@ class Node:
     def _close(self) -> None:
         self.kill()
         self.client.close()
-        self._reserved.close()
+        self._listeners.close()

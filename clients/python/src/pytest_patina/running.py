@@ -1,4 +1,4 @@
-"""Runs a simulator command and returns its JSON output."""
+"""Runs a `patina` command and returns its JSON output."""
 
 import contextlib
 import json

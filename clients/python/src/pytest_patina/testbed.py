@@ -78,12 +78,8 @@ class Testbed:
         said = self._said({"nodes": nodes, "schema": schema, "sql": sql, "settings": settings})
         if "schema" in said:
             files = [self._find(path, "schema file") for path in listed(said["schema"])]
-        elif not (files := [options.ini_folder(config) / path for path in config.getini("patina_schema")]):
-            pytest.fail(
-                'the cluster has no tables: mark the test with @pytest.mark.patina(schema="schema.sql") or (sql="CREATE TABLE …"), '
-                "or set patina_schema in the ini file",
-                pytrace=False,
-            )
+        else:
+            files = [options.ini_folder(config) / path for path in config.getini("patina_schema")]
         cluster = Cluster(
             said["nodes"] if "nodes" in said else options.number(config, "nodes", int, NODES),
             schema=files,

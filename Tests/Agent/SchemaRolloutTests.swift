@@ -54,6 +54,36 @@ import Testing
         #expect(lines.contains("    d: failed: the disk is full") && lines.contains("    in force on 1 of 5 hosts"))
     }
 
+    @Test(
+        "schema status: statements are shown without annotations",
+        arguments: [
+            ("CREATE TABLE t (a INT ANNOTATE 'k' 'it''s' ANNOTATE 'l' '', b) annotate 'k' 'v'", "CREATE TABLE t (a INT, b)"),
+            ("CREATE TABLE t (annotate DEFAULT 'ANNOTATE ''k'' ''v'' x')", "CREATE TABLE t (annotate DEFAULT 'ANNOTATE ''k'' ''v'' x')"),
+            ("-- revert 1-a: ALTER TABLE t ADD a DEFAULT -1 ANNOTATE 'k' 'v'", "-- revert 1-a: ALTER TABLE t ADD a DEFAULT -1"),
+            ("ALTER TABLE t ALTER a TYPE INT, ALTER COLUMN a SET ANNOTATION 'k' NULL, DROP b", "ALTER TABLE t ALTER a TYPE INT, DROP b"),
+            ("ALTER TABLE t SET ANNOTATION 'pg.comment' 'v'", "ALTER TABLE t SET ANNOTATION 'pg.comment' 'v'"),
+            ("CREATE TABLE t (a INT ANNOTATE 'pg.ty", "CREATE TABLE t (a INT"), ("", ""),
+        ])
+    func annotations(statement: String, shown: String) { #expect(SchemaStatusText.oneLine(statement) == shown) }
+
+    @Test("cluster page: a token sees statements, reasons and services only with the right to read them")
+    func pageRights() throws {
+        var overview = ClusterOverview(time: 0, status: TelemetrySnapshot(actor: ActorID(high: 1, low: 1)))
+        #expect(overview.json["schema"] == .null && overview.json["services"] == .null)
+        let hosts = OverviewHost.all([Self.host("birch", .down, nil)], ownProblems: nil)
+        overview.rollout = RolloutSummary(SchemaRollout(try Self.state(), hosts: hosts))
+        overview.services = ServiceSummary(records: [.members(("name", .string("billing")), ("total", .integer(1)))])
+        func shown(reading tables: Rights.Tables) -> [String] {
+            var rights = Rights(name: "token")
+            (rights.administers, rights.read) = (true, tables)
+            let text = overview.json(for: rights).text
+            return ["birch", "billing", "t_v", "the host is down"].filter { text.contains($0) }
+        }
+        #expect(shown(reading: .named(["consul_services"])) == ["birch"])
+        #expect(shown(reading: .named(["consul_checks", "consul_nodes", "consul_services"])) == ["birch", "billing"])
+        #expect(shown(reading: .all).count == 4)
+    }
+
     @Test("schema drift: the status groups hosts by their tables, and ignores hosts that report none")
     func drift() {
         func lines(_ digests: [UInt64?]) -> [String] {

@@ -78,7 +78,8 @@ def cluster(count: int) -> Document:
         "audit": {"rows": 91_200_000, "passes": 38, "last_pass": NOW - 200_000, "mended": 2, "not_mended": 0, "mended_elsewhere": 0,
                   "left": 0, "open": [{"table": "apps", "key": "shop", "cause": "differs"}]},
         "certificates": [{"key": "gossip.tls.cert_file", "path": "/etc/patina/server_cert.pem", "ends": NOW + 212 * 86_400_000}],
-        "copy": None}
+        "copy": None, "services": None,
+        "schema": {"shared": False, "configured": "files", "complete": True, "pending_count": 0, "changes": []}}
 
 
 class Stage(http.server.ThreadingHTTPServer):

@@ -299,3 +299,58 @@ def test_page_of_many(workspace: Workspace) -> None:
             sees(page, "#verdict", "of 12 hosts")
             wait_until(lambda: page.value("asked"), PATIENCE, "its questions are counted")
             look(workspace, page, "twelve")
+
+
+MARKUP = "<img src=x>'"
+
+
+def rolling_out(workspace: Workspace) -> Agent:
+    """Returns a host with two services, one of them failing, and with a schema change that its dead peer lacks."""
+    agents: list[Agent] = []
+    for name in ("ash", "birch"):
+        agent = Agent(workspace, name, agents[:1], schema="")
+        settings = agent.configuration.read_text()
+        for table, line in (("db", 'schema = "shared"'), ("api", "cluster_page = true"), ("gossip", f'host_name = "{name}"')):
+            settings = settings.replace(f"[{table}]\n", f"[{table}]\n{line}\n")
+        agent.configuration.write_text(settings)
+        agents.append(agent.start())
+    ash, birch = agents
+
+    def is_settled() -> bool:
+        view = ash.client().request("GET", "/v1/cluster").json
+        counts = [change["in_force_count"] for change in (view["schema"] or {}).get("changes", [])]
+        return counts == [2] and view["services"] == {"count": 0, "items": []}
+
+    wait_until(is_settled, PATIENCE, "both hosts have the schema, and there are no services", pause=0.2)
+    ash.cli("service", "register", "web", "--port", "80")
+    ash.cli("service", "register", MARKUP, "--id", "failing", "--ttl", "1h")
+    birch.kill()
+    ddl = f"CREATE TABLE notes (id INTEGER PRIMARY KEY ANNOTATE 'a' 'b', \"{MARKUP}\" TEXT)"
+    wait_until(lambda: ash.cli("exec", ddl, expect=None).returncode == 0, PATIENCE, "the host accepts DDL", pause=0.2)
+    return ash
+
+
+def test_services_and_rollout(workspace: Workspace) -> None:
+    """The page's data lists failing services first, and the hosts that a schema change waits for."""
+    client = rolling_out(workspace).client()
+    services = [{"name": name, "instances": 1, "healthy": healthy, "hosts": 1} for name, healthy in ((MARKUP, 0), ("web", 1))]
+
+    def is_shown() -> bool:
+        view = client.request("GET", "/v1/cluster").json
+        changes = [(each["statement"], [peer["name"] for peer in each["waiting"]]) for each in (view["schema"] or {}).get("changes", [])]
+        newest = (f'CREATE TABLE notes (id INTEGER PRIMARY KEY, "{MARKUP}" TEXT)', ["birch"])
+        return changes[:1] == [newest] and view["services"] == {"count": 2, "items": services}
+
+    wait_until(is_shown, PATIENCE, "the services and the change are listed", pause=0.2)
+
+
+@nightly
+def test_page_with_services(workspace: Workspace) -> None:
+    """The page shows services, their instances and the schema's rollout, and treats their names as text."""
+    with opened(workspace, f"http://127.0.0.1:{rolling_out(workspace).api_port}/cluster") as page:
+        sees(page, "#service-list", rf"{MARKUP}\s+0\s+1\s+1\s+web\s+1")
+        sees(page, "#change-list", rf"(?s){MARKUP}.*1 of 2 hosts\s+birch: ")
+        page.value("document.querySelector('#service-list .link').click()")
+        sees(page, "#result", r"(?s)failing.*critical")
+        check_equal(page.value("document.querySelectorAll('img').length"), 0, "images")
+        look(workspace, page, "services")

@@ -62,6 +62,8 @@ def test_other_clusters(workspace: Workspace) -> None:
 
     tables = json.loads(source.cli("schema", "show", "--json").stdout)["tables"]
     check("ANNOTATE" not in str([table["statements"] for table in tables]), "the plain statements have annotations")
+    for report in ("status", "history"):
+        check("ANNOTATE" not in source.cli("schema", report).stdout, f"`schema {report}` shows annotations")
     source.cli("schema", "check", file)
     file.write_text(file.read_text().replace("SMALLINT", "SMALLINT ANNOTATE 'pg.type' 'boolean'"))
     check("without converting" in source.cli("schema", "apply", file, expect=1).stderr, "another type needs no flag")

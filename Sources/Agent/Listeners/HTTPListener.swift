@@ -54,8 +54,8 @@ struct HTTPListener: FrontEndListener {
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = context.configuration.gossip.ownNames
         if api.hasClusterPage {
-            settings.overview = { [statusCollector = context.statusCollector] in
-                guard let overview = await statusCollector.overview(withLags: true) else { return nil }
+            settings.overview = { [collector = ClusterPageCollector(context.statusCollector, schema: context.node)] in
+                guard let overview = await collector.overview() else { return nil }
                 return ClusterSnapshot { overview.json(for: $0).json() }
             }
         }

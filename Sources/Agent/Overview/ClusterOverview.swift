@@ -10,7 +10,7 @@ struct ClusterOverview: Sendable {
         /// How many of the largest tables and the most expensive subscriptions are listed. All are counted.
         static let tables = 500
         static let subscriptions = 100
-        /// The maximum length of a subscription's query or a row's key.
+        /// The maximum length of a statement, a row's key or a service's name.
         static let text = 1_000
     }
 
@@ -21,6 +21,9 @@ struct ClusterOverview: Sendable {
     var certificates: [CertificateExpiry] = []
     /// When the last audit pass finished, in milliseconds since 1970.
     var lastAudit: Int64?
+    /// These two are nil if they were not collected, or not in time.
+    var services: ServiceSummary?
+    var rollout: RolloutSummary?
 
     /// The unredacted document, for the admin socket and for clients that may read all tables.
     var json: JSONValue { json(for: .everything) }
@@ -36,7 +39,8 @@ struct ClusterOverview: Sendable {
             ("problems", .array(status.healthProblems.map(JSONValue.healthProblem))),
             ("database", status.database.map { database($0, rights) } ?? .null),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
-            ("copy", status.copy.map(Self.describe) ?? .null))
+            ("copy", status.copy.map(Self.describe) ?? .null), ("services", services?.json(for: rights) ?? .null),
+            ("schema", rollout?.json(for: rights) ?? .null))
     }
 
     private func database(_ reading: DatabaseStatistics, _ rights: Rights) -> JSONValue {
@@ -99,7 +103,7 @@ struct ClusterOverview: Sendable {
             ("installing", .boolean(copy.isInstalling)))
     }
 
-    private static func short(_ text: String) -> JSONValue {
+    static func short(_ text: String) -> JSONValue {
         let beginning = text.prefix(Limits.text)
         return .string(beginning.endIndex == text.endIndex ? text : String(beginning) + "…")
     }

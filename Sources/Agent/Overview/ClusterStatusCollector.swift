@@ -42,13 +42,18 @@ struct ClusterStatusCollector: Sendable {
                 sum(bytes) AS bytes, substr(min(key), 1, 200) AS first_key
             FROM __patina_unapplied GROUP BY 1, 2, 3 ORDER BY 4 DESC, 1, 2, 3 LIMIT \(Limits.unappliedGroups)
             """)
+        return await records(of: statement)
+    }
+
+    /// The rows of a query as objects, or nil if it fails.
+    func records(of statement: Statement) async -> [JSONValue]? {
         do throws(StoreError) {
             let rows = try await backend.sql(for: .anonymous).query(statement, timeout: Limits.timeout)
-            var groups: [JSONValue] = []
+            var records: [JSONValue] = []
             while let batch = try await rows.next() {
-                groups += batch.map { row in .object(zip(rows.columns, row).map { JSONValue.Member($0, Self.json($1)) }) }
+                records += batch.map { row in .object(zip(rows.columns, row).map { JSONValue.Member($0, Self.json($1)) }) }
             }
-            return groups
+            return records
         } catch {
             return nil
         }
@@ -62,7 +67,7 @@ struct ClusterStatusCollector: Sendable {
         }
     }
 
-    private static func withTimeLimit<Found: Sendable>(_ work: @escaping @Sendable () async -> Found?) async -> Found? {
+    static func withTimeLimit<Found: Sendable>(_ work: @escaping @Sendable () async -> Found?) async -> Found? {
         let found = OneShot<Found?>()
         let task = Task { found.complete(await work()) }
         defer { task.cancel() }

@@ -23,9 +23,9 @@ package struct SchemaStatusText {
         return Array(sections.filter { !$0.isEmpty }.joined(separator: [""]))
     }
 
-    /// A statement on one line, safe for a terminal.
+    /// A statement on one line and without annotations, safe for a terminal.
     package static func oneLine(_ statement: String) -> String {
-        let words = statement.split(whereSeparator: \.isWhitespace).joined(separator: " ")
+        let words = SchemaStatementText.withoutAnnotations(statement).split(whereSeparator: \.isWhitespace).joined(separator: " ")
         return VisibleText.escaped(words.count > statementLimit ? words.prefix(statementLimit) + "…" : words)
     }
 

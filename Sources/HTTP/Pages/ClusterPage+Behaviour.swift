@@ -48,7 +48,8 @@ extension ClusterPage {
           const shown = cluster ? ` The data shown is from ${moment(cluster.time)}.` : "";
           show("stale", fault && `Update failed: ${visible(fault)}.${shown} Retrying…`);
           show("live", mark(isPaused ? "gone" : fault ? "warning" : "ok"), isPaused ? "Paused" : fault ? "Stale" : "Live");
-          if (cluster) for (const view of [showOverview, showHosts, showLag, showDatabase, showChecks]) view(cluster);
+          const views = [showOverview, showHosts, showLag, showServices, showSchema, showDatabase, showChecks];
+          if (cluster) for (const view of views) view(cluster);
           if (fault || !cluster) announce(fault ? "Disconnected" : "Cluster");
         }
 
@@ -97,8 +98,12 @@ extension ClusterPage {
           element("troubled").focus({ preventScroll: true });
         }
 
-        function browse(table) {
-          element("sql").value = `SELECT * FROM "${table.replaceAll('"', '""')}" LIMIT 100`;
+        const browse = (table) => submitQuery(`SELECT * FROM "${table.replaceAll('"', '""')}" LIMIT 100`);
+        const listInstances = (service) => submitQuery("SELECT node, id, endpoint, status, tags, region FROM __patina_services\n"
+          + `WHERE name = '${service.replaceAll("'", "''")}' ORDER BY healthy, node`);
+
+        function submitQuery(sql) {
+          element("sql").value = sql;
           element("query").scrollIntoView();
           element("run").focus({ preventScroll: true });
           element("ask").requestSubmit();

@@ -173,6 +173,66 @@ extension ClusterPage {
         };
         const part = (rows, all, which) => rows.length < all ? `; the ${which} ${whole(rows.length)} are listed` : "";
 
+        function showServices({ services }) {
+          const items = services?.items;
+          show("services-note", items && [count(services.count, "service"), part(items, services.count, "least healthy")]);
+          if (!items?.length) {
+            return show("service-list", empty(items ? "No service is registered." : services ? "The token may not read the services."
+              : "The services are unknown: this host's catalog is not ready, or did not respond in time."));
+          }
+          const health = ({ healthy, instances }) => healthy === instances ? "ok" : healthy ? "warning" : "critical";
+          show("service-list", listing("Services", [
+            { name: "Service", kind: "prose", by: ({ name }) => name, cell: (service) => [mark(health(service)),
+              action({ title: "Show its instances", class: "link" }, () => listInstances(service.name), visible(service.name))] },
+            amount("Healthy", "healthy", (healthy, service) => tinted(health(service), whole(healthy))),
+            amount("Instances", "instances", whole), amount("Hosts", "hosts", whole),
+          ], items, ({ name }) => name));
+        }
+
+        function showSchema({ schema, hosts }) {
+          if (!schema) {
+            show("schema-note");
+            return show("change-list", empty("The database did not respond in time."));
+          }
+          const mode = schema.shared ? "Shared" : schema.configured === "shared" ? "Not shared yet" : "Schema files";
+          const unfinished = schema.pending_count ? `${count(schema.pending_count, "change")} not in force on all hosts`
+            : "not known to be the same on all hosts";
+          show("schema-note", `${mode}, `, schema.complete ? "the same on all hosts" : tinted("warning", unfinished));
+          show("change-list", schema.changes.length ? changeListing(schema.changes) : versionListing(hosts));
+        }
+
+        const others = (all) => all > limits.items && dim(` and ${whole(all - limits.items)} more`);
+
+        function changeListing(changes) {
+          const hasFailed = (host) => host.state === "failed";
+          const health = (change) => change.waiting.some(hasFailed) ? "critical" : change.waiting_count || change.lost ? "warning" : "ok";
+          const obstacle = (host) => h("div", null, visible(host.name), ": ",
+            tinted(hasFailed(host) ? "critical" : "dim", visible(host.reason ?? host.state.replace("_", " "))));
+          return listing("Schema changes", [
+            { name: "Change", kind: "prose", cell: (change) => [mark(health(change)),
+              change.statement === null ? dim("hidden: the token may not read all tables")
+                : h("span", { class: "mono" }, visible(change.statement)),
+              change.lost && tinted("warning", " lost to a concurrent change")] },
+            { name: "ID", cell: ({ id }) => h("span", { class: "mono dim" }, id) },
+            { name: "Made", kind: "number", cell: ({ time }) => ago(time) },
+            { name: "In force on", kind: "number", cell: ({ in_force_count: done, waiting_count: waiting }) =>
+              `${whole(done)} of ${count(done + waiting, "host")}` },
+            { name: "Waiting for", kind: "prose", cell: ({ waiting, waiting_count: all }) =>
+              [waiting.toSorted((a, b) => hasFailed(b) - hasFailed(a)).slice(0, limits.items).map(obstacle), others(all)] },
+          ], changes, ({ id }) => id);
+        }
+
+        // Schema files have no history, so the hosts are grouped by the hash of their tables.
+        function versionListing(hosts) {
+          const counted = hosts.filter((host) => host.health !== "gone");
+          const versions = [...new Set(counted.map((host) => host.schema))]
+            .map((hash) => ({ hash, names: counted.filter((host) => host.schema === hash).map(label) }));
+          return listing("Schema versions", [
+            { name: "Hash of the tables", cell: ({ hash }) => hash ? h("span", { class: "mono" }, hash) : dim("unknown") },
+            { name: "Hosts", kind: "prose", cell: ({ names }) => [names.slice(0, limits.items).join(", "), others(names.length)] },
+          ], versions.toSorted((a, b) => b.names.length - a.names.length), ({ hash }) => hash);
+        }
+
         function showDatabase({ database }) {
           if (!database) {
             for (const id of ["tables-note", "subscriptions-note"]) show(id);

@@ -40,8 +40,8 @@ enum ClusterPage {
           <div class="bar">
             <a class="brand" href="./">Patina</a>
             <nav id="sections" aria-label="Sections" hidden>
-              <a href="#hosts">Hosts</a><a href="#lag">Lag</a><a href="#tables">Tables</a><a href="#subscriptions">Subscriptions</a>
-              <a href="#rows">Checks</a><a href="#query">Query</a>
+              <a href="#hosts">Hosts</a><a href="#lag">Lag</a><a href="#services">Services</a><a href="#schema">Schema</a>
+              <a href="#tables">Tables</a><a href="#subscriptions">Subscriptions</a><a href="#rows">Checks</a><a href="#query">Query</a>
             </nav>
             <button id="forget" class="quiet" hidden>Forget token</button>
             <button id="live" class="quiet" title="Pause or resume" hidden>Live</button>
@@ -80,6 +80,14 @@ enum ClusterPage {
               </div>
             </div>
             <div id="matrix" class="card"></div>
+          </section>
+          <section id="services">
+            <div class="heading"><h2>Services</h2><p id="services-note" class="dim"></p></div>
+            <div id="service-list" class="card"></div>
+          </section>
+          <section id="schema">
+            <div class="heading"><h2>Schema</h2><p id="schema-note" class="dim"></p></div>
+            <div id="change-list" class="card"></div>
           </section>
           <section id="tables">
             <div class="heading"><h2>Tables</h2><p id="tables-note" class="dim"></p></div>

@@ -54,9 +54,14 @@ public struct CommandConfiguration: Sendable {
 public struct CommandSection: Sendable {
     let title: String
     let subcommands: [any ParsableCommand.Type]
+    /// The help gives only their names, on the line of the title.
+    let isBrief: Bool
 
-    public init(_ title: String, subcommands: [any ParsableCommand.Type]) {
+    public init(_ title: String, subcommands: [any ParsableCommand.Type]) { self.init(title, isBrief: false, subcommands: subcommands) }
+
+    package init(_ title: String, isBrief: Bool, subcommands: [any ParsableCommand.Type]) {
         self.title = title
+        self.isBrief = isBrief
         self.subcommands = subcommands
     }
 }

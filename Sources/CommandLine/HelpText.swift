@@ -32,6 +32,10 @@ struct HelpText {
 
     /// Clap has no titles among its subcommands, and scripts may parse that list.
     private func rows(of section: CommandSection) -> [String] {
+        if section.isBrief, !scope.style.imitatesClap {
+            let names = section.subcommands.map { $0.configuration.commandName }.joined(separator: ", ")
+            return ["", broken(names.split(separator: " "), after: " \(section.title): ", indentation: 4)]
+        }
         let title = section.title.isEmpty || scope.style.imitatesClap ? [] : ["", " \(section.title):"]
         return title + section.subcommands.map { row($0.configuration.commandName, $0.configuration.abstract) }
     }

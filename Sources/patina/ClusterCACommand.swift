@@ -134,17 +134,17 @@ struct CARotate: ParsableCommand {
     @Flag(help: "Make the hosts that miss the rotation join again. Use it if a root's or a signer's key was stolen.")
     var lockOutAbsent = false
 
-    @Option(help: ArgumentHelp("How long each step waits for hosts.", valueName: "seconds"))
-    var timeout = 600
+    @Option(help: ArgumentHelp("How long each step waits for hosts.", valueName: "duration"))
+    var timeout = DurationArgument(seconds: 600)
 
     func validate() throws {
-        guard (0...86_400).contains(timeout) else { throw ValidationError("--timeout must be from 0 to 86400 seconds, not \(timeout).") }
+        try timeout.check("--timeout", in: 0...86_400)
     }
 
     func run() async throws {
         let answer = try await global.withCA { client in
             var rotation = CARotation(client, try global.configuration(), keyFile: try root.file(global))
-            (rotation.isForced, rotation.onlyPrepares, rotation.timeout) = (force, prepare, .seconds(timeout))
+            (rotation.isForced, rotation.onlyPrepares, rotation.timeout) = (force, prepare, .seconds(timeout.seconds))
             rotation.locksOutAbsent = lockOutAbsent
             rotation.report = { Output.error($0) }
             return try await rotation.run()

@@ -41,7 +41,7 @@ struct ClusterRemove: ParsableCommand {
     }
 
     func run() async throws {
-        let request = HostRemovalRequest(name: name, isForced: force, keys: try certificates.map(Self.key), wait: options.wait)
+        let request = HostRemovalRequest(name: name, isForced: force, keys: try certificates.map(Self.key), wait: options.wait.seconds)
         let answer = try await global.document(for: .host(.remove(request)))
         options.format.print(report: answer.indentedText + "\n") {
             for line in outcome(answer) + Self.revocation(answer) + Self.losses(answer) + stragglers(answer) {
@@ -113,7 +113,7 @@ struct ClusterRemove: ParsableCommand {
     private func stragglers(_ answer: JSONValue) -> [String] {
         var lines: [String] = []
         for (key, words) in [
-            ("unconfirmed", "has not confirmed the removal within \(options.wait) s; it applies it when it receives it."),
+            ("unconfirmed", "has not confirmed the removal within \(options.wait.seconds) s; it applies it when it receives it."),
             ("down", "is down; it applies the removal when it returns."), ("unable", "runs an older release, which ignores removals."),
         ] {
             for member in answer[key]?.array ?? [] {

@@ -69,7 +69,7 @@ struct Compare: ParsableCommand {
 
     func run() async throws {
         var sides = [left, right].compactMap { $0 }
-        if let scenario { sides = try await runBothSides(of: scenario) }
+        if let scenario { sides = try await runBothSides(of: InstalledManual.locate(scenario)) }
         let comparison: Comparison
         do {
             comparison = try CompareCommand.run(sides[0], sides[1], floor: floor)

@@ -43,11 +43,11 @@ struct InitJoin: ParsableCommand {
     @Flag(help: "Do not start the agent.")
     var noStart = false
 
-    @Option(help: ArgumentHelp("How long to keep trying the signers.", valueName: "seconds"))
-    var timeout = 30
+    @Option(help: ArgumentHelp("How long to keep trying the signers.", valueName: "duration"))
+    var timeout = DurationArgument(seconds: 30)
 
-    @Option(help: ArgumentHelp("How long to wait until the started agent is ready; 0 not to wait.", valueName: "seconds"))
-    var wait = 300
+    @Option(help: ArgumentHelp("How long to wait until the started agent is ready; 0 not to wait.", valueName: "duration"))
+    var wait = DurationArgument(seconds: 300)
 
     @OptionGroup var host: HostOptions
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -60,9 +60,8 @@ struct InitJoin: ParsableCommand {
     func validate() throws {
         if token != nil, tokenFile != nil { throw ValidationError("--token and --token-file exclude each other.") }
         for text in server + (address.map { [$0] } ?? []) { _ = try HostAndPort(argument: text) }
-        guard (0...Self.secondsLimit).contains(timeout), (0...Self.secondsLimit).contains(wait) else {
-            throw ValidationError("--timeout and --wait must be from 0 to \(Self.secondsLimit) seconds.")
-        }
+        try timeout.check("--timeout", in: 0...Self.secondsLimit)
+        try wait.check("--wait", in: 0...Self.secondsLimit)
     }
 
     func run() async throws {
@@ -80,7 +79,7 @@ struct InitJoin: ParsableCommand {
             var order = HostSetup.TokenJoin(try JoinToken(text: text))
             order.address = try address.map { try HostAndPort(argument: $0) }
             order.servers = try server.map { try HostAndPort(argument: $0) }
-            (order.names, order.timeout) = (host.name, .seconds(timeout))
+            (order.names, order.timeout) = (host.name, .seconds(timeout.seconds))
             let startsAgent = setup.hasUnit && geteuid() == 0 && !noStart
             let outcome: HostSetup.Outcome
             do { outcome = try await setup.join(order) } catch let failure as SetupError where failure.allowsStart && startsAgent {
@@ -96,8 +95,8 @@ struct InitJoin: ParsableCommand {
             guard startsAgent, outcome.hasSchema else { return host.print(outcome, setup) }
             for note in outcome.notes { Output.error(note) }
             let agent = try await startAgent(setup, restarts: !outcome.wasMember)
-            if wait > 0 { try await waitUntilReady(agent) }
-            Output.error(wait > 0 ? "the agent is running and ready" : "the agent is running")
+            if wait.seconds > 0 { try await waitUntilReady(agent) }
+            Output.error(wait.seconds > 0 ? "the agent is running and ready" : "the agent is running")
             host.printDocument(outcome, setup, isStarted: true)
         }
     }
@@ -134,7 +133,7 @@ struct InitJoin: ParsableCommand {
     }
 
     private func waitUntilReady(_ client: AdminClient) async throws {
-        let deadline = Instant.now + .seconds(wait)
+        let deadline = Instant.now + .seconds(wait.seconds)
         while true {
             let state = (try? await client.send(.join(.ready)))?.first
             if state?["ready"] == .boolean(true) { return }
@@ -144,7 +143,8 @@ struct InitJoin: ParsableCommand {
                         + "the agent, move its database, configuration and keys away, and run this command again", code: .hostRemoved)
             }
             guard Instant.now < deadline else {
-                throw Failure("this host has joined, but is not ready after \(wait) s: see `patina status` and `journalctl -u patina`")
+                throw Failure(
+                    "this host has joined, but is not ready after \(wait.seconds) s: see `patina status` and `journalctl -u patina`")
             }
             try await Task.sleep(for: Self.readyInterval)
         }

@@ -9,7 +9,7 @@ struct JoinTokenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "join-token", abstract: "Create, list or revoke the tokens with which new hosts join.",
         discussion: "These commands affect the whole cluster. They use the admin socket, so run them on any member's host. See "
-            + "docs/getting-started/first-cluster.md.",
+            + "docs/guides/hosts.md.",
         subcommands: [JoinTokenCreate.self, JoinTokenList.self, JoinTokenRevoke.self])
 }
 
@@ -23,7 +23,7 @@ struct JoinTokenCreate: ParsableCommand {
             """)
 
     @Option(help: ArgumentHelp("How long the token is valid, such as 30m, 24h or 90d.", valueName: "duration"))
-    var ttl = "24h"
+    var ttl = DurationArgument(seconds: 86_400)
 
     @Flag(help: "Admit only one host. This host must be a signer, and only it accepts the token.")
     var singleUse = false
@@ -40,10 +40,9 @@ struct JoinTokenCreate: ParsableCommand {
     func validate() throws { _ = try order() }
 
     private func order() throws -> AdminJoinCommand {
-        guard let seconds = PeriodText.seconds(ttl).map({ Int($0) }), AdminJoinCommand.lifetimes.contains(seconds)
-        else { throw ValidationError("--ttl must be an integer followed by s, m, h or d, from 1s to 3650d, not '\(ttl)'.") }
+        try ttl.check("--ttl", in: AdminJoinCommand.lifetimes)
         return .createToken(
-            seconds: seconds, isSingleUse: singleUse, isEphemeral: ephemeral,
+            seconds: ttl.seconds, isSingleUse: singleUse, isEphemeral: ephemeral,
             servers: try server.map { try HostAndPort(argument: $0).description })
     }
 
@@ -51,7 +50,7 @@ struct JoinTokenCreate: ParsableCommand {
         let answer = try await global.document(for: .join(order()))
         format.print(report: answer.indentedText + "\n") {
             Output.line(answer["token"]?.string ?? "")
-            if !singleUse, server.isEmpty, answer["servers"]?.array?.count == 1, PeriodText.seconds(ttl) ?? 0 > 86_400 {
+            if !singleUse, server.isEmpty, answer["servers"]?.array?.count == 1, ttl.seconds > 86_400 {
                 Output.error("warning: the token names only this host, so new hosts will need --server if this host is lost")
             }
             guard Output.isTerminal else { return }

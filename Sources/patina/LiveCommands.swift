@@ -45,7 +45,8 @@ struct LiveRunCommand: ParsableCommand {
         help: ArgumentHelp(
             "Report the run as unusable if the p99 of the relay's delay error exceeds this. (default: only if the error may "
                 + "have changed the result)",
-            valueName: "milliseconds"))
+            valueName: "milliseconds"),
+        transform: { try DurationArgument.fraction($0, of: .milliseconds(1)) })
     var delayError: Double?
 
     func run() async throws {

@@ -13,33 +13,35 @@ struct Patina: ParsableCommand {
             Each host runs an agent with a full replica. Applications read and write it locally, over HTTP or PostgreSQL's protocol. \
             Changes spread by gossip and merge as CRDTs, so all replicas converge. The same protocol code runs in the simulator.
 
-            Global options may come before or after the command, and override the configuration file.
+            Global options may come before or after the command, and override the configuration file. Durations take units, as in \
+            500ms, 30s, 5m, 12h or 7d.
 
-            This is Patina \(Version.current). See docs/reference/command-line.md.
+            This is Patina \(Version.current). The packages install the manual (index.html) and the example scenarios in \
+            \(InstalledManual.folder). Paths such as docs/reference/command-line.md refer to that folder.
 
             Exit codes: 0 success; 1 the command or a simulation check failed; 2 invalid arguments or scenario.
             """,
         version: Version.current,
         sections: [
-            CommandSection(
-                "Getting started", subcommands: [Dev.self, InitCommand.self, AgentCommand.self, StatusCommand.self, VersionCommand.self]),
-            CommandSection("Data", subcommands: [Query.self, Execute.self, FeedCommand.self, SchemaCommandGroup.self, TableCommand.self]),
-            CommandSection(
-                "Service discovery", subcommands: [ServiceCommand.self, KeyValueCommand.self, TemplateCommand.self, ConsulCommand.self]),
+            CommandSection("Getting started", subcommands: [Dev.self, InitCommand.self, AgentCommand.self, StatusCommand.self]),
+            CommandSection("Data", subcommands: [Query.self, Execute.self, SchemaCommandGroup.self]),
+            CommandSection("Service discovery", subcommands: [ServiceCommand.self, KeyValueCommand.self, TemplateCommand.self]),
             CommandSection("Simulation and testing", subcommands: [Sim.self, Live.self, Compare.self]),
             CommandSection(
                 "Operations",
                 subcommands: [
-                    Cluster.self, Reload.self, ConfigCommand.self, BackupCommand.self, RestoreCommand.self, TokenCommand.self,
-                    ClusterCACommand.self, TLS.self,
-                    JoinTokenCommand.self,
-                    ImportCommand.self, ReloadDictionaries.self,
+                    Cluster.self, JoinTokenCommand.self, TokenCommand.self, ClusterCACommand.self, ConfigCommand.self, Reload.self,
+                    BackupCommand.self, RestoreCommand.self, DebugCommand.self,
                 ]),
             CommandSection(
-                "Diagnostics",
+                "Less common", isBrief: true,
+                subcommands: [ConsulCommand.self, FeedCommand.self, ImportCommand.self, TableCommand.self, TLS.self, VersionCommand.self]),
+            // These were released at the top level. New diagnostics go only into `debug`.
+            CommandSection(
+                "Also in debug", isBrief: true,
                 subcommands: [
-                    LogCommand.self, Db.self, QuarantineCommand.self, SubsCommand.self, SyncCommand.self, ActorCommand.self,
-                    PlumtreeCommand.self,
+                    ActorCommand.self, Db.self, LogCommand.self, PlumtreeCommand.self, QuarantineCommand.self, ReloadDictionaries.self,
+                    SubsCommand.self, SyncCommand.self,
                 ]),
         ])
 

@@ -127,7 +127,8 @@ struct StatementOptions: ParsableArguments {
 
     @Option(
         name: .customLong("timeout"),
-        help: ArgumentHelp("The timeout in seconds, or 0 for none. (default: the agent's setting)", valueName: "seconds"))
+        help: ArgumentHelp("The timeout, such as 5s, or 0 for none. (default: the agent's setting)", valueName: "duration"),
+        transform: { try DurationArgument.fraction($0, of: .seconds(1)) })
     var timeoutSeconds: Double?
 
     var statement: Statement {
@@ -143,7 +144,7 @@ struct StatementOptions: ParsableArguments {
         guard let timeoutSeconds else { return }
         // Corrosion accepts any 64-bit number.
         guard timeoutSeconds >= 0, timeoutSeconds <= Self.longestSeconds || Dialect.current == .corrosion else {
-            throw ValidationError("--timeout must be a number of seconds, 0 or more, not \(timeoutSeconds).")
+            throw ValidationError("--timeout must be from 0s to 365d, not \(timeoutSeconds) seconds.")
         }
         if Dialect.current == .corrosion, timeoutSeconds != timeoutSeconds.rounded() {
             throw ValidationError("--timeout must be a whole number of seconds, not \(timeoutSeconds).")

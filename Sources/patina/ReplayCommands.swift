@@ -38,7 +38,7 @@ struct SimShrink: ParsableCommand {
     var mutant: String?
 
     func run() throws {
-        var command = ShrinkCommand(source: source)
+        var command = ShrinkCommand(source: InstalledManual.locate(source))
         command.seed = seed
         command.overrides = overrides.settings
         command.draws = drawOption.draws

@@ -12,10 +12,11 @@ struct OverrideOptions: ParsableArguments {
 /// The arguments that name a scenario file and override its values with `--set`.
 struct ScenarioOptions: ParsableArguments {
     @Argument(help: ArgumentHelp("A scenario file (TOML), or the name of a built-in scenario such as partition-heal.", valueName: "file"))
-    var file: String
+    var path: String
 
     @OptionGroup var overrides: OverrideOptions
 
+    var file: String { InstalledManual.locate(path) }
     var settings: [String] { overrides.settings }
 }
 

@@ -61,13 +61,13 @@ struct ServiceRegister: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Add a health check that fails unless `patina service report` is run within this time, such as 30s.", valueName: "time"))
+            "Add a health check that fails unless `patina service report` is run within this time, such as 30s.", valueName: "duration"))
     var ttl: String?
 
-    @Option(help: ArgumentHelp("The time between health checks. (default: 10s)", valueName: "time"))
+    @Option(help: ArgumentHelp("The time between health checks. (default: 10s)", valueName: "duration"))
     var interval: String?
 
-    @Option(help: ArgumentHelp("The timeout of a health check. (default: 10s, or 30s for --script)", valueName: "time"))
+    @Option(help: ArgumentHelp("The timeout of a health check. (default: 10s, or 30s for --script)", valueName: "duration"))
     var timeout: String?
 
     func run() async throws {
@@ -96,20 +96,23 @@ struct ServiceRegister: ParsableCommand {
         }
     }
 
-    /// Validates durations here, so that an error names the option instead of a JSON key that the user never wrote.
-    private func checkTimes() throws {
-        for (option, text) in [("--interval", interval), ("--timeout", timeout), ("--ttl", ttl)] {
-            guard let text, GoDuration(text).map({ $0.value <= .zero }) ?? true else { continue }
-            let example = text.isEmpty || !text.allSatisfy(\.isNumber) || Int(text) == 0 ? "10s" : "\(text)s"
-            throw ValidationError("\(option) must be a time with its unit, such as \(example), not '\(text)'.")
+    /// Converts a duration to Consul's syntax. An error names the option instead of a JSON key that the user never wrote.
+    private func goDuration(_ text: String?, of option: String) throws -> String? {
+        guard let text else { return nil }
+        let converted = GoDuration(text) != nil ? text : DurationText.duration(text).map { "\($0.nanoseconds / 1_000_000)ms" }
+        guard let converted, let parsed = GoDuration(converted), parsed.value > .zero else {
+            throw ValidationError("\(option) must be a duration above zero, such as 10s, not '\(text)'.")
         }
+        return converted
     }
 
     private func definition() throws -> JSONValue {
         guard let name = names.first, names.count == 1 else {
             throw ValidationError("Name one service, or give its definition with --file.")
         }
-        try checkTimes()
+        let interval = try goDuration(interval, of: "--interval")
+        let timeout = try goDuration(timeout, of: "--timeout")
+        let ttl = try goDuration(ttl, of: "--ttl")
         func member(_ key: String, _ text: String?) -> [JSONValue.Member] { text.map { [.init(key, .string($0))] } ?? [] }
         var members: [JSONValue.Member] = [.init("Name", .string(name)), .init("Tags", .array(tags.map { .string($0) }))]
         members += member("ID", id) + member("Address", address)

@@ -41,7 +41,7 @@ struct SimCapture: ParsableCommand {
     private var hashFile: String { measuredFolder + "/scenario.sha256" }
 
     func run() async throws {
-        guard let length = Quantity.duration(window), SurveyLimits.window.contains(length) else {
+        guard let length = DurationText.duration(window), SurveyLimits.window.contains(length) else {
             throw Failure("--window \(window) is not a duration from 1s to 1h, such as 30s or 5m", code: 2)
         }
         guard let name = stem.split(separator: "/", omittingEmptySubsequences: false).last, !name.isEmpty, !FileAccess.isDirectory(out)
@@ -122,7 +122,7 @@ struct SimCapture: ParsableCommand {
 
     private func simulate(_ file: String, for length: Duration) throws -> ClusterObservation {
         do throws(ScenarioError) {
-            let scenario = try Scenario.load(path: file)
+            let scenario = try Scenario.load(path: InstalledManual.locate(file))
             return try SimulatedSurvey.observe(scenario, seed: scenario.seeds.first, window: length)
         } catch {
             throw Failure("\(error)", code: 2)

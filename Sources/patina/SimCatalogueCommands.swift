@@ -126,7 +126,7 @@ struct SimMutants: ParsableCommand {
         if catalogue.form == nil { Output.bytes(Array(MutantHunt.header.utf8)) }
         let isComplete: Bool
         do {
-            isComplete = try MutantHunt(files: files, seeds: seeds).run { line in
+            isComplete = try MutantHunt(files: files.map(InstalledManual.locate), seeds: seeds).run { line in
                 let cells = Listing.cells(ofMarkdown: line.dropLast())
                 if catalogue.form == nil { Output.bytes(Array(line.utf8)) }
                 if isForEyes { Output.line(Self.sentence(cells.map(\.cellText))) }

@@ -72,7 +72,8 @@ struct SimSwarm: ParsableCommand {
         }
         guard all == (file == nil) else { throw Failure("give either a scenario file or --all", code: 2) }
         var command = SwarmCommand(
-            file: file ?? BuiltInFile.everything, count: seeds ?? SwarmCommand.asNamed, jobs: jobs ?? Processors.usable)
+            file: file.map(InstalledManual.locate) ?? BuiltInFile.everything, count: seeds ?? SwarmCommand.asNamed,
+            jobs: jobs ?? Processors.usable)
         command.overrides = overrides.settings
         command.from = from
         command.shard = (shard.number, shard.count)

@@ -33,7 +33,7 @@ struct TablePauseCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A replicated table.", valueName: "name"))
     var name: String
 
-    func run() async throws { try options.printResult(try await global.ask(.pause(name, wait: options.wait))) }
+    func run() async throws { try options.printResult(try await global.ask(.pause(name, wait: options.wait.seconds))) }
 }
 
 /// The command `patina table resume`.
@@ -54,7 +54,7 @@ struct TableResumeCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("A paused table.", valueName: "name"))
     var name: String
 
-    func run() async throws { try options.printResult(try await global.ask(.resume(name, wait: options.wait))) }
+    func run() async throws { try options.printResult(try await global.ask(.resume(name, wait: options.wait.seconds))) }
 }
 
 /// The command `patina table list`.
@@ -87,17 +87,12 @@ struct TableListCommand: ParsableCommand {
 
 /// The options that `table pause` and `table resume` share.
 struct TableSwitchOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long to wait for the other members to confirm, from 0 to 50 seconds.", valueName: "seconds"))
-    var wait = AdminTableCommand.defaultWait
+    @Option(help: ArgumentHelp("How long to wait for the other members to confirm, up to 50s.", valueName: "duration"))
+    var wait = DurationArgument(seconds: AdminTableCommand.defaultWait)
 
     @OptionGroup var format: FormatOptions
 
-    func validate() throws {
-        let limits = AdminTableCommand.waitLimits
-        guard limits.contains(wait) else {
-            throw ValidationError("--wait must be from \(limits.lowerBound) to \(limits.upperBound) seconds, not \(wait).")
-        }
-    }
+    func validate() throws { try wait.check("--wait", in: AdminTableCommand.waitLimits) }
 
     /// Prints the result, and fails if a live member may not have applied the command.
     fileprivate func printResult(_ answer: JSONValue) throws {
@@ -111,7 +106,7 @@ struct TableSwitchOptions: ParsableArguments {
             let others = all == 0 ? "; no other member is known" : " and at \(confirmed) of \(all) other members"
             Output.line("\(table) is \(isPaused ? "paused" : "resumed") here\(others)")
             for (key, words) in [
-                ("unconfirmed", "has not confirmed it within \(wait) s; it applies the change when it receives it"),
+                ("unconfirmed", "has not confirmed it within \(wait.seconds) s; it applies the change when it receives it"),
                 ("down", "is down; it receives the change when it returns"),
                 ("unable", "runs a build that cannot pause tables, so it keeps applying all changes"),
             ] {

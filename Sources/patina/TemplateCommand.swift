@@ -97,7 +97,9 @@ struct TemplateCommand: ParsableCommand {
             var rule = try check ? TemplateRule(checked: argument) : TemplateRule(argument: argument)
             for limit in limits {
                 let parts = limit.split(separator: "=", maxSplits: 1)
-                guard parts.count == 2, let number = Int(parts[1]), number >= 0, rule.limits.set(String(parts[0]), to: number) else {
+                let seconds = parts.count == 2 && parts[0] == "seconds" ? DurationArgument(argument: String(parts[1]))?.seconds : nil
+                guard parts.count == 2, let number = seconds ?? Int(parts[1]), number >= 0, rule.limits.set(String(parts[0]), to: number)
+                else {
                     throw ValidationError(
                         "'\(limit)' is not a limit: use NAME=NUMBER with one of \(ScriptLimits.names.joined(separator: ", ")).")
                 }

@@ -57,7 +57,7 @@ struct TokenCreateCommand: ParsableCommand {
     var schema = false
 
     @Option(help: ArgumentHelp("Make the token expire after this time, such as 12h or 90d.", valueName: "duration"))
-    var ttl: String?
+    var ttl: DurationArgument?
 
     @OptionGroup var place: TokenFileOptions
 
@@ -121,10 +121,10 @@ struct TokenRotateCommand: ParsableCommand {
     var name: String
 
     @Option(help: ArgumentHelp("How long the old secret stays valid, such as 0s, 10m or 7d. The default is 1h.", valueName: "duration"))
-    var overlap: String?
+    var overlap: DurationArgument?
 
     @Option(help: ArgumentHelp("Make the new secret expire after this time, such as 12h or 90d.", valueName: "duration"))
-    var ttl: String?
+    var ttl: DurationArgument?
 
     @OptionGroup var place: TokenFileOptions
 
@@ -165,13 +165,9 @@ struct TokenRotateCommand: ParsableCommand {
     }
 }
 
-/// Parses the value of an option that takes a duration.
-private func seconds(_ text: String?, of option: String, least: Int64) throws -> Int64? {
-    guard let text else { return nil }
-    guard let seconds = PeriodText.seconds(text), seconds >= least else {
-        throw ValidationError("\(option) must be an integer followed by s, m, h or d, such as 30d, from \(least)s to 36500d.")
-    }
-    return seconds
+private func seconds(_ duration: DurationArgument?, of option: String, least: Int) throws -> Int64? {
+    try duration?.check(option, in: least...Int(DurationText.longestSeconds))
+    return duration.map { Int64($0.seconds) }
 }
 
 /// The command `patina token list`.

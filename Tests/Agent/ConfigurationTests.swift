@@ -248,7 +248,7 @@ struct ConfigurationTests {
             ),
             (
                 "plaintext = true", "plaintext = true\nidle_timeout_secs = -1.5",
-                "patina.toml: gossip.idle_timeout_secs is -1.5, but must be an integer from 0 to 86400"
+                "patina.toml: gossip.idle_timeout_secs is -1.5, but must be a duration from \"0s\" to \"1d\"; a bare number means seconds"
             ),
             (
                 "plaintext = true", "plaintext = true\nbootstrap = 2026-11-22",

@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 import signal
 import urllib.request
 
@@ -36,8 +37,44 @@ def test_printed_commands(workspace: Workspace) -> None:
     printed = [run(["bash", "-c", command]).stdout for command in commands]
     wait_until(lambda: "hello" in run(["bash", "-c", commands[1]]).stdout, 20, "the row reaches the other agent")
     for lookup in commands[-3:-1]:
-        wait_until(lambda: "8080" in run(["bash", "-c", lookup]).stdout, 60, f"`{lookup}` finds the service", pause=0.1)
+        wait_until(lambda line=lookup: "8080" in run(["bash", "-c", line]).stdout, 60, f"`{lookup}` finds the service", pause=0.1)
     check("node-1" in printed[-1] and "node-2" in printed[-1], f"the status lacks a host: {printed[-1]}")
     with urllib.request.urlopen(page, timeout=10) as response:
         check_equal(response.headers.get_content_type(), "text/html", "the type of the cluster page")
     stop(process, signal.SIGINT)
+
+
+def test_first_screen(workspace: Workspace) -> None:
+    """The help describes at most 22 commands, and names the manual and the diagnostics, which work with and without `debug`."""
+    def described(*command: str) -> list[str]:
+        return re.findall(r"(?m)^  ([a-z-]+)  ", run([workspace.patina, *command, "--help"]).stdout.split("SUBCOMMANDS:")[1])
+
+    text = run([workspace.patina, "--help"], environment={"COLUMNS": "80"}).stdout
+    check(len(described()) <= 22 and "/usr/share/doc/patina" in text, text)
+    check(", ".join(sorted(described("debug"))) in text, f"no line names the diagnostics:\n{text}")
+    agent = Agent(workspace, "agent").start()
+    check_equal(agent.cli("debug", "subs", "list", "--json").stdout, agent.cli("subs", "list", "--json").stdout, "the subscriptions")
+
+
+def test_durations(workspace: Workspace) -> None:
+    """Options take a duration with or without a unit, and name their range."""
+    (agent,) = workspace.cluster(1)
+    commands = [["query", "SELECT 1", "--timeout"], ["table", "resume", "rows", "--wait"], ["service", "register", "web", "--ttl"]]
+    for number, duration in enumerate(["45", "0.75m"]):
+        for command in [*commands, ["token", "create", f"t{number}", "--cluster", "--read", "rows", "--ttl"]]:
+            agent.cli(*command, duration)
+    check("from 0s to 50s, not 1m" in agent.cli(*commands[1], "1m", expect=2).stderr, "the error lacks the range")
+    endless = "WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n"
+    agent.cli("query", endless, "--timeout", "50ms", expect=1)
+
+
+def test_installed_scenarios(workspace: Workspace) -> None:
+    """A guide's path finds the installed example, unless the working directory has that file."""
+    program, path = workspace.directory / "usr/bin/patina", "scenarios/mistakes/lost-increments.toml"
+    program.parent.mkdir(parents=True)
+    shutil.copy(workspace.patina, program)
+    shutil.copytree(workspace.root / "scenarios/mistakes", workspace.directory / "usr/share/doc/patina/scenarios/mistakes")
+    check("lost-increments" in run([program, "sim", "show", path], cwd=workspace.directory).stdout, "the example is not shown")
+    (workspace.directory / path).parent.mkdir(parents=True)
+    (workspace.directory / path).write_text("")
+    run([program, "sim", "show", path], cwd=workspace.directory, expect=2)

@@ -99,7 +99,7 @@ def test_first_cluster(workspace: Workspace) -> None:
 
         fourth.shell("useradd --system patina; install -d -o patina -g patina /var/lib/patina")
         fourth.write("/etc/patina/config.toml", LONE.replace("[gossip]", 'schema_paths = ["/etc/patina/notes.sql"]\n[gossip]'))
-        fourth.write("/etc/patina/notes.sql", first.shell("cat /etc/patina/schema/notes.sql"))
+        fourth.write("/etc/patina/notes.sql", first.shell("patina schema show"))
         fourth.write("/lib/systemd/system/patina.service", "[Service]\nType=notify\nUser=patina\nExecStart=patina agent\n")
         fourth.shell("systemctl start patina; patina exec \"INSERT INTO notes VALUES (4, 'alone')\"; cp /etc/patina/config.toml /tmp/was")
         fourth.run("patina", "init", "join", text=invitation)

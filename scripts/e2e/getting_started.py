@@ -39,6 +39,7 @@ class Reader:
         # In the order of the agents, so that PORT1 belongs to node 1.
         self.ports = list(dict.fromkeys(re.findall(r"http://127\.0\.0\.1:(\d+)", output.read_text())))
         self.postgres_ports = re.findall(r"postgresql://127\.0\.0\.1:(\d+)", output.read_text())
+        self.dns_ports = re.findall(r"dig @\S+ -p (\d+)", output.read_text())
         return process
 
     def arguments(self, command: str) -> list[str]:
@@ -81,10 +82,14 @@ def test_readme(workspace: Workspace) -> None:
 def test_quickstart(workspace: Workspace) -> None:
     """quickstart.md: writes from the command line and over HTTP reach the queries and a subscription of other nodes."""
     reader = Reader(workspace, f"{PAGES}/quickstart.md")
-    start, write, read, post, query, subscribe, update, status = reader.commands
+    start, write, read, create, rollout, register, look_up, post, query, subscribe, update, status = reader.commands
     cluster = reader.start_cluster(start)
     reader.run(write)
     reader.wait_for(read, "hello")
+    reader.run(create.replace("PGPORT", reader.postgres_ports[0]))
+    reader.wait_for(rollout, "users")
+    reader.run(register)
+    reader.wait_for(look_up.replace("DNSPORT", reader.dns_ports[0]), "8080")
     check('"rows_affected":1' in reader.run(post), f"`{post}` wrote nothing")
     reader.wait_for(query, "world")
     subscriber = workspace.spawn(reader.arguments(subscribe), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)

@@ -188,8 +188,8 @@ check {
         failed = agent.cli("service", "register", "--file", workspace.directory / "wrong", expect=1)
         check(reason in failed.stderr and "wrong" in failed.stderr, f"{content!r}: {failed.stderr}")
     for more in ([], ["--tcp", "127.0.0.1:1"]):
-        failed = agent.cli("service", "register", "web", "--interval", "5", *more, expect=1)
-        check("--interval" in failed.stderr and "5s" in failed.stderr, failed.stderr)
+        failed = agent.cli("service", "register", "web", "--interval", "5x", *more, expect=1)
+        check("--interval" in failed.stderr and "10s" in failed.stderr, failed.stderr)
 
 
 def test_tables(workspace: Workspace) -> None:

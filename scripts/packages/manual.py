@@ -11,6 +11,7 @@ from system import PackagingError, output
 ENVIRONMENT = {"COLUMNS": "100000"}
 HEADING = re.compile(r"[A-Z][A-Z -]*:")
 SECTION_TITLE = re.compile(r" \w[\w ]*:")
+BRIEF_SECTION = re.compile(r" (\w[\w ]*): (.+)")
 ROW = re.compile(r"  (\S.*?)(?: {2,}(.*))?")
 # Which file that is may depend on the machine that the help is asked at.
 USUAL_CONFIGURATION = re.compile(r" \(default: /etc/\w+/config\.toml\)")
@@ -42,6 +43,8 @@ def parse(text: str) -> Help:
             continue
         if HEADING.fullmatch(line):
             rows = sections.setdefault(line[:-1], [])
+        elif brief := BRIEF_SECTION.fullmatch(line):
+            rows += [(name, f"{brief[1]}.") for name in brief[2].split(", ")]
         elif sections and (row := ROW.fullmatch(line)):
             rows.append((row[1], row[2] or ""))
         elif rows:

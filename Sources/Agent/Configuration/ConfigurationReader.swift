@@ -69,6 +69,10 @@ struct ConfigurationReader {
         _ key: String, nearestIn range: ClosedRange<Int64>, least: Int64 = 0, _ warnings: inout [String]
     ) throws(ConfigurationError) -> Int64? {
         guard let number = try integer(key, in: least...Int64.max, documented: range) else { return nil }
+        return Self.clamp(number, of: key, to: range, &warnings)
+    }
+
+    static func clamp(_ number: Int64, of key: String, to range: ClosedRange<Int64>, _ warnings: inout [String]) -> Int64 {
         let nearest = min(max(number, range.lowerBound), range.upperBound)
         if nearest != number { warnings.append("\(key) is \(number), and is treated as \(nearest)") }
         return nearest
@@ -83,20 +87,6 @@ struct ConfigurationReader {
                 "an integer from \(documented.lowerBound) \(documented.upperBound == .max ? "upward" : "to \(documented.upperBound)")")
         }
         return number
-    }
-
-    /// A table of integers.
-    func integers(_ key: String, in range: ClosedRange<Int64>) throws(ConfigurationError) -> [(key: String, value: Int64)] {
-        guard let value = value(key) else { return [] }
-        guard case .table(let table) = value else { throw invalid(key, value, "a table: { \"*\" = 30 }") }
-        var result: [(key: String, value: Int64)] = []
-        for entry in table.entries {
-            guard case .integer(let number) = entry.value, range.contains(number) else {
-                throw invalid("\(key).\(entry.key)", entry.value, "an integer from \(range.lowerBound) to \(range.upperBound)")
-            }
-            result.append((entry.key, number))
-        }
-        return result
     }
 
     /// A table of strings, which may be empty.
@@ -188,7 +178,7 @@ struct ConfigurationReader {
         }
     }
 
-    private func value(_ key: String) -> ConfigurationValue? { tree[key.split(separator: ".").map(String.init)] }
+    func value(_ key: String) -> ConfigurationValue? { tree[key.split(separator: ".").map(String.init)] }
 
     private func address(_ text: String, of key: String) throws(ConfigurationError) -> Address {
         guard let address = Address(text) else {

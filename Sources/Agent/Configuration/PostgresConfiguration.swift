@@ -80,7 +80,7 @@ struct PostgresConfiguration: Hashable, Sendable {
         listener.isAnonymous = try reader.boolean("api.pg.anonymous") ?? false
         listener.databases = try reader.strings("api.pg.databases") ?? []
         if let count = try reader.integer("api.pg.max_connections", in: 1...10_000) { listener.maximumConnections = Int(count) }
-        listener.leaseTimeout = try reader.period("api.pg.lease_timeout")
+        listener.leaseTimeout = try reader.duration("api.pg.lease_timeout", in: 1...DurationText.longestSeconds).map { .seconds($0) }
         listener.tls = try AgentConfiguration.tls(reader, section: "api.pg.tls")
         listener.requiresTLS = try reader.boolean("api.pg.require_tls") ?? false
         return listener

@@ -67,20 +67,20 @@ enum ServiceSettings {
             "api.dns.service_ttl", ours: true, "{ \"*\" = 0 }",
             "TTLs in seconds, keyed by service name, by a prefix followed by `*`, or by `*` for all services"
         ) { (reader, key, new) throws(ConfigurationError) in
-            for (name, seconds) in try reader.integers(key, in: 0...604_800) {
+            for (name, seconds) in try reader.durations(key, in: 0...604_800) {
                 new.services.dnsSettings.serviceTTL[name.lowercased()] = UInt32(seconds)
             }
         },
         Setting(
             "api.dns.node_ttl", ours: true, "0", "the TTL of host records, in seconds"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 0...604_800) { new.services.dnsSettings.nodeTTL = UInt32(seconds) }
+            if let seconds = try reader.duration(key, in: 0...604_800) { new.services.dnsSettings.nodeTTL = UInt32(seconds) }
         },
         Setting(
             "api.dns.soa", ours: true, "{ min_ttl = 0, refresh = 3600, retry = 600, expire = 86400 }",
             "the timers of the SOA record, in seconds; `min_ttl` is the TTL of negative answers"
         ) { (reader, key, new) throws(ConfigurationError) in
-            for (name, seconds) in try reader.integers(key, in: 0...2_147_483_647) {
+            for (name, seconds) in try reader.durations(key, in: 0...2_147_483_647) {
                 guard new.services.dnsSettings.zoneTimes.set(name, UInt32(seconds)) else {
                     throw reader.invalid("\(key).\(name)", .integer(seconds), "one of min_ttl, refresh, retry, expire")
                 }
@@ -115,7 +115,9 @@ enum ServiceSettings {
         Setting(
             "api.dns.recursor_timeout_ms", ours: true, "2000", "the timeout for each upstream resolver, 10 to 60000"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let time = try reader.integer(key, in: 10...60_000) { new.services.dnsSettings.resolverTimeout = .milliseconds(time) }
+            if let time = try reader.duration(key, in: 10...60_000, unit: .milliseconds) {
+                new.services.dnsSettings.resolverTimeout = .milliseconds(time)
+            }
         },
     ]
 }

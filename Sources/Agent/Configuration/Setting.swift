@@ -47,7 +47,7 @@ public struct Setting: Sendable {
     func row(in section: String) -> String {
         let alias = aliases.isEmpty ? "" : " (alias \(aliases.map { "`\($0)`" }.joined(separator: ", ")))"
         let standard = isRequired ? "**required**" : fallback ?? "`\(value)`"
-        return "| `\(key.dropFirst(section.count + 1))`\(alias)\(isOurs ? " (Patina only)" : "") | \(standard) | \(meaning) |"
+        return "| `\(key.dropFirst(section.count + 1))`\(alias)\(isOurs ? "" : " †") | \(standard) | \(meaning) |"
     }
 }
 
@@ -61,6 +61,7 @@ extension Settings {
     /// A sample file with every key: the required ones set, and the others commented out.
     public static var sample: String {
         var text = "# All configuration keys. A commented-out value is the default, or an example if the key has no default.\n"
+        text += "# Every duration can have a unit, as in \"90s\", \"12h\" or \"7d\".\n"
         for section in sections {
             text += "\n\(section.isOptional ? "# " : "")\(section.heading)\n"
             for setting in section.settings {

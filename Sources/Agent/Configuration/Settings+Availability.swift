@@ -12,7 +12,7 @@ extension Settings {
             "gossip.write_delay_secs", ours: true, "20",
             "the most seconds for which a new or restored node [delays writes](../guides/availability.md#first-writes), 0 to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
         },
         isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
         isolationTime(
@@ -26,7 +26,7 @@ extension Settings {
             "seconds for which this node serves the [last instances](../guides/availability.md#doubted-hosts) of a host that has stopped "
                 + "gracefully, 1 to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 1...86_400) { new.availability.restartTime = .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 1...86_400) { new.availability.restartTime = .seconds(seconds) }
         },
         Setting(
             "gossip.ephemeral", ours: true, "false",
@@ -36,7 +36,7 @@ extension Settings {
             "gossip.forget_after_secs", ours: true, "172800",
             "seconds after which this node [forgets](../guides/hosts.md#forget-a-host) a host that is down, 1 to 31536000"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 1...31_536_000) { new.forgetAfter = .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 1...31_536_000) { new.forgetAfter = .seconds(seconds) }
         },
     ]
 
@@ -47,7 +47,7 @@ extension Settings {
         Setting(
             "gossip.isolation_\(name)_secs", ours: true, "\(usual)", "seconds \(meaning), \(least) to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: least...86_400) { set(&new.availability, .seconds(seconds)) }
+            if let seconds = try reader.duration(key, in: least...86_400) { set(&new.availability, .seconds(seconds)) }
         }
     }
 }

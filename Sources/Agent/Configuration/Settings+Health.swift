@@ -6,7 +6,7 @@ extension Settings {
         Setting(
             "troubles.certificate_days", ours: true, "14", "report a certificate that expires within this many days, 0 to 3650"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let days = try reader.integer(key, in: 0...3_650) { new.certificateDays = Int(days) }
+            if let days = try reader.duration(key, in: 0...3_650, unit: .days) { new.certificateDays = Int(days) }
         },
         Setting(
             "troubles.disk_free_mb", ours: true, "256", "report a disk with less free space than this, 0 to 16777216"
@@ -17,7 +17,7 @@ extension Settings {
             "troubles.disk_full_hours", ours: true, "6",
             "report a disk that will be full within this many hours at the last hour's rate, 0 to 8760; 0 disables the check"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let hours = try reader.integer(key, in: 0...8_760) { new.healthSettings.diskNotice = .seconds(hours * 3_600) }
+            if let hours = try reader.duration(key, in: 0...8_760, unit: .hours) { new.healthSettings.diskNotice = .seconds(hours * 3_600) }
         },
         time("clock_secs", 2, "that a clock may jump, or be ahead of this host's clock") { $0.clock = $1 },
         time("behind_secs", 60, "that this host may lag behind the writes that it knows of") { $0.behind = $1 },
@@ -40,7 +40,7 @@ extension Settings {
         Setting(
             "troubles.\(name)", ours: true, "\(usual)", "seconds \(meaning), 1 to 31536000"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 1...31_536_000) { set(&new.healthSettings, .seconds(seconds)) }
+            if let seconds = try reader.duration(key, in: 1...31_536_000) { set(&new.healthSettings, .seconds(seconds)) }
         }
     }
 }

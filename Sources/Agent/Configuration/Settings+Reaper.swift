@@ -14,7 +14,7 @@ extension Settings {
         Setting(
             "reaper.check_interval", "3600", "the interval between garbage collection passes, in seconds"
         ) { (reader, key, new) throws(ConfigurationError) in
-            guard let seconds = try reader.integer(key, nearestIn: 1...31_536_000, &new.warnings) else { return }
+            guard let seconds = try reader.duration(key, nearestIn: 1...31_536_000, &new.warnings) else { return }
             new.database.maintenance.tombstoneInterval = .seconds(seconds)
         },
         Setting(

@@ -26,10 +26,10 @@ extension Settings {
         },
         Setting(
             "db.drop_retention", ours: true, "\"7d\"",
-            "how long `patina schema revert` can restore a table or column that was dropped from the shared schema: an integer "
-                + "followed by `s`, `m`, `h` or `d`. Use the same value on all hosts"
+            "how long `patina schema revert` can restore a table or column that was dropped from the shared schema. "
+                + "Use the same value on all hosts"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let retention = try reader.period(key) { new.database.dropRetention = retention }
+            if let retention = try reader.retention(key, &new.warnings) { new.database.dropRetention = retention }
         },
         Setting(
             "db.migrations", ours: true, "\"reachable-hosts\"",

@@ -108,16 +108,15 @@ public enum Settings {
         },
         Setting(
             "db.write_log", ours: true, "\"30d\"", fallback: "none",
-            "how long the [write log](token-rights.md#write-log) `__patina_writes` records which token wrote what: an "
-                + "integer followed by `s`, `m`, `h` or `d`"
-        ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.period(key) },
+            "how long the [write log](token-rights.md#write-log) `__patina_writes` records which token wrote what"
+        ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.retention(key, &new.warnings) },
         Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
             "the age at which [tombstones](../internals/merging.md#tombstones) are garbage-collected: at least 3600, and the same on "
                 + "all nodes. No node may be partitioned for more than half of it. Without it, tombstones are kept forever. It does "
                 + "not apply to `reaper.tables`"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 3_600...3_153_600_000) {
+            if let seconds = try reader.duration(key, in: 3_600...3_153_600_000) {
                 new.database.store.tombstoneRetention = .seconds(seconds)
             }
         },
@@ -255,7 +254,7 @@ public enum Settings {
             "gossip.idle_timeout_secs", "30",
             "a connection that receives nothing for this long is closed, 1 to 86400; 0 selects the maximum"
         ) { (reader, key, new) throws(ConfigurationError) in
-            guard let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) else { return }
+            guard let seconds = try reader.duration(key, nearestIn: 0...86_400, &new.warnings) else { return }
             new.gossip.idleTimeout = .seconds(seconds == 0 ? 86_400 : seconds)
         },
         Setting(
@@ -310,7 +309,7 @@ public enum Settings {
             "consul.critical_after_secs", ours: true, "30",
             "seconds that the Consul agent may be unreadable before the sync marks this host as critical, up to 86400; 0 for never"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 0...86_400) { new.consul.criticalAfter = seconds == 0 ? nil : .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 0...86_400) { new.consul.criticalAfter = seconds == 0 ? nil : .seconds(seconds) }
         },
         Setting(
             "consul.datacenter", ours: true, "\"dc1\"",
@@ -394,7 +393,7 @@ public enum Settings {
             "how many seconds a transaction may block other writes and merges before it is rolled back, whatever its own "
                 + "timeout, 0 to 86400; 0 for no limit"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, nearestIn: 0...86_400, &new.warnings) {
+            if let seconds = try reader.duration(key, nearestIn: 0...86_400, &new.warnings) {
                 new.database.writer.turn = seconds == 0 ? nil : .seconds(seconds)
             }
         },
@@ -403,7 +402,7 @@ public enum Settings {
             "how many seconds a graceful stop may take, 5 to 3600. The agent waits for all but 1.5 of them while its own writes are "
                 + "still reaching a peer"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.integer(key, in: 5...3_600) { new.shutdownTimeout = .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 5...3_600) { new.shutdownTimeout = .seconds(seconds) }
         },
         Setting(
             "perf.wal_threshold_mb", "64", fallback: "`64` (Corrosion: 5120)",

@@ -49,7 +49,8 @@ extension AgentConfiguration {
         guard case .table(let limits)? = reader.tree[["template", "limits"]] else { return rule }
         for entry in limits.entries {
             let key = "template.limits.\(entry.key)"
-            let number = try reader.integer(key, in: 0...Int64(Int.max)) ?? 0
+            let range = 0...Int64(Int.max)
+            let number = try (entry.key == "seconds" ? reader.duration(key, in: range) : reader.integer(key, in: range)) ?? 0
             guard rule.limits.set(entry.key, to: Int(number)) else {
                 throw reader.invalid(key, entry.value, "one of the limits \(TemplateRule.limitNames.joined(separator: ", "))")
             }

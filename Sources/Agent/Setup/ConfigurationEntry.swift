@@ -44,6 +44,13 @@ package struct ConfigurationEntry: Hashable, Sendable {
         let tables = configuration.database.store.latestWriteWins
         if !tables.isEmpty { _ = given.set(.array(tables.map { .string($0) }), at: ["db", "latest_write_wins"]) }
         if configuration.api.demandsToken { _ = given.set(.boolean(true), at: ["api", "require_token"]) }
+        // The joining host may run a release up to 0.5, which reads each of these durations in only one form.
+        for path in [["db", "tombstone_retention_secs"], ["gossip", "forget_after_secs"]] {
+            if let seconds = given[path]?.count(of: .seconds) { _ = given.set(.integer(seconds), at: path) }
+        }
+        if let seconds = given[["db", "drop_retention"]]?.asText.flatMap({ DurationText.count($0) }) {
+            _ = given.set(.string(DurationText.text(seconds)), at: ["db", "drop_retention"])
+        }
         var entries = clusterWide.compactMap { key in given[key.split(separator: ".").map(String.init)].map { Self(key, $0) } }
         if cluster != 0 { entries.append(Self("gossip.cluster_id", .integer(Int64(cluster)))) }
         if let member = configuration.gossip.member { entries.append(Self("gossip.member_id", .integer(Int64(member)))) }

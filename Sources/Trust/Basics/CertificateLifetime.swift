@@ -4,7 +4,7 @@ package struct CertificateLifetime: Hashable, Sendable {
     private static let units: [(letter: Character, seconds: Int)] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)]
 
     package static let usual = CertificateLifetime(valid: 90 * 86_400)
-    package static let form = "an integer followed by s, m, h or d, from 10s to 365d"
+    package static let form = "a duration from 10s to 365d"
 
     package let seconds: Int
 

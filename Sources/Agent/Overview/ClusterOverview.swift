@@ -31,16 +31,19 @@ struct ClusterOverview: Sendable {
     /// Keys, values and queries are null unless the token may read their tables.
     func json(for rights: Rights) -> JSONValue {
         let hosts = OverviewHost.all(status.hosts, ownProblems: status.healthProblems)
+        let statistics: JSONValue = status.database.map { database($0, rights) } ?? .null
+        let copy: JSONValue = status.copy.map(Self.describe) ?? .null
+        let catalog: JSONValue = services?.json(for: rights) ?? .null
+        let schema: JSONValue = rollout?.json(for: rights) ?? .null
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(ProblemGroup.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))),
             ("lag", LagMatrix(hosts).json),
             ("problems", .array(status.healthProblems.map(JSONValue.healthProblem))),
-            ("database", status.database.map { database($0, rights) } ?? .null),
+            ("database", statistics),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
-            ("copy", status.copy.map(Self.describe) ?? .null), ("services", services?.json(for: rights) ?? .null),
-            ("schema", rollout?.json(for: rights) ?? .null))
+            ("copy", copy), ("services", catalog), ("schema", schema))
     }
 
     private func database(_ reading: DatabaseStatistics, _ rights: Rights) -> JSONValue {

@@ -46,7 +46,7 @@ package struct ConfigurationEntry: Hashable, Sendable {
         if configuration.api.demandsToken { _ = given.set(.boolean(true), at: ["api", "require_token"]) }
         // The joining host may run a release up to 0.5, which reads each of these durations in only one form.
         for path in [["db", "tombstone_retention_secs"], ["gossip", "forget_after_secs"]] {
-            if let seconds = given[path]?.count(of: .seconds) { _ = given.set(.integer(seconds), at: path) }
+            if let seconds = given[path]?.count(of: .seconds) { _ = given.set(.integer(seconds), at: path[...]) }
         }
         if let seconds = given[["db", "drop_retention"]]?.asText.flatMap({ DurationText.count($0) }) {
             _ = given.set(.string(DurationText.text(seconds)), at: ["db", "drop_retention"])

@@ -28,6 +28,8 @@ public final class HTTPServer: Sendable {
         public var problems: @Sendable () -> [String] = { [] }
         /// Builds the response of `GET /v1/cluster`, or returns nil after shutdown. If unset, that route and the cluster page are disabled.
         package var overview: (@Sendable () async -> ClusterSnapshot?)?
+        /// The agent is configured for the shared schema, which tells clients that they may send DDL.
+        package var isSchemaShared = false
 
         public init() {}
     }
@@ -55,7 +57,8 @@ public final class HTTPServer: Sendable {
             limits: configuration.limits,
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),
-            problems: configuration.problems, overview: configuration.overview.map { CachedResponse($0) })
+            problems: configuration.problems, overview: configuration.overview.map { CachedResponse($0) },
+            isSchemaShared: configuration.isSchemaShared)
     }
 
     /// Creates a server for another socket of the same agent. The two servers share their limits.

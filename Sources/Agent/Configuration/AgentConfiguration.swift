@@ -257,6 +257,8 @@ public struct AgentConfiguration: Sendable {
         public var dnsSettings = DNSSettings()
         /// This host's address and metadata in the catalog.
         var node = NodeDefinition()
+        /// The listeners create the service tables at the start, so that SQL can read them before the first service exists.
+        var createsTables = true
 
         /// Whether any listener needs the service catalog.
         var areOffered: Bool { consul != nil || dns != nil }

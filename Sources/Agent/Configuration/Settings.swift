@@ -302,6 +302,10 @@ public enum Settings {
 
     private static let consul: [Setting] = [
         Setting(
+            "consul.create_tables", ours: true, "true",
+            "if `false`, `[api.consul]` and `[api.dns]` do not create the service tables at the start; the first write does"
+        ) { (reader, key, new) throws(ConfigurationError) in new.services.createsTables = try reader.boolean(key) ?? true },
+        Setting(
             "consul.sync", ours: true, "false",
             "if `true`, the agent [syncs the services](../guides/service-discovery.md) of the local Consul agent, like `patina consul sync`"
         ) { (reader, key, new) throws(ConfigurationError) in new.consul.isCopied = try reader.boolean(key) ?? false },

@@ -53,6 +53,7 @@ struct HTTPListener: FrontEndListener {
         settings.writingOrigins = api.writingOrigins ?? []
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = context.configuration.gossip.ownNames
+        settings.isSchemaShared = context.configuration.database.isSchemaShared
         if api.hasClusterPage {
             settings.overview = { [collector = ClusterPageCollector(context.statusCollector, schema: context.node)] in
                 guard let overview = await collector.overview() else { return nil }

@@ -26,12 +26,13 @@ enum ServiceTableMaintenance {
             }
         }
         await context.registry.show(by: feed)
+        let areDue = !areThere && (areWanted || context.configuration.services.createsTables)
         return Task {
             let unsubscribe = BarrierAnchor.subscribe(at: discovery)
             defer { unsubscribe() }
-            let areThere = areThere ? true : await provideTables(node, log, isFirst: !areWanted)
+            let isDone = areDue ? await provideTables(node, log, isFirst: !areWanted) : true
             await withTaskGroup(of: Void.self) { group in
-                if !areThere { group.addTask { await provideTablesLater(node, log) } }
+                if !isDone { group.addTask { await provideTablesLater(node, log) } }
                 group.addTask { await feed.run() }
                 group.addTask { await roundTrips.run() }
             }

@@ -24,11 +24,14 @@ final class APIHandler: AnyThreadHandler {
     let memory: StatementMemory
     /// The cached response of `/v1/cluster`. Nil if that route and the cluster page are disabled.
     let overview: CachedResponse<ClusterSnapshot>?
+    let isSchemaShared: Bool
 
     init(
         backend: any ClientAccess, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
-        problems: @escaping @Sendable () -> [String] = { [] }, overview: CachedResponse<ClusterSnapshot>? = nil
+        problems: @escaping @Sendable () -> [String] = { [] }, overview: CachedResponse<ClusterSnapshot>? = nil,
+        isSchemaShared: Bool = false
     ) {
+        self.isSchemaShared = isSchemaShared
         self.overview = overview
         self.problems = problems
         self.backend = backend

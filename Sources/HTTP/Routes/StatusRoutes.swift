@@ -61,7 +61,8 @@ extension APIHandler {
         let state = backend.availability.current
         let body = JSONValue.members(
             ("ready", .boolean(state.isReady)), ("synced", .boolean(state.hasSynced)), ("isolated", .boolean(state.isIsolated)),
-            ("members_in_doubt", .boolean(state.doubtsMembers)), ("out_of_date", .boolean(!state.isCopyCurrent)))
+            ("members_in_doubt", .boolean(state.doubtsMembers)), ("out_of_date", .boolean(!state.isCopyCurrent)),
+            ("shared_schema", .boolean(isSchemaShared)))
         return .json(200, body.json())
     }
 

@@ -170,6 +170,14 @@ def test_the_postgres_url_has_the_token(cluster: Cluster) -> None:
     assert psql(cluster[0], "SELECT count(*) FROM notes") == "0"
 
 
+def test_service_tables_appear_with_the_first_service() -> None:
+    with Cluster(2, sql=SCHEMA) as cluster, httpx.Client(base_url=cluster[0].consul_url, trust_env=False, timeout=PATIENCE) as consul:
+        wait_until(lambda: consul.get("/v1/health/service/web").text.strip() == "[]", PATIENCE, "the catalog is loaded")
+        assert cluster[0].client.query("SELECT name FROM sqlite_schema WHERE name LIKE 'consul%'").all() == []
+        consul.put("/v1/catalog/register", json={"Node": "db", "Address": "192.0.2.2", "Service": {"Service": "db"}}).raise_for_status()
+        wait_until(lambda: resolve(cluster[1], "db.service.consul") == "192.0.2.2", PATIENCE, "the service is found")
+
+
 def test_an_application_without_schema_files() -> None:
     with Cluster(3) as cluster:
         first, second, third = cluster

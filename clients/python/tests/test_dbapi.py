@@ -187,7 +187,7 @@ def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Cli
 @pytest.mark.parametrize(
     ("operation", "params", "kind"),
     [
-        ("CREATE TABLE t (a)", (), dbapi.ProgrammingError),
+        ("CREATE TABLE t (a)", (), dbapi.NotSupportedError),
         ("ROLLBACK", (), dbapi.NotSupportedError),
         ("SELECT * FROM absent", (), dbapi.ProgrammingError),
         ("DELETE FROM absent", (), dbapi.ProgrammingError),
@@ -203,6 +203,14 @@ def test_autocommit_does_not_pretend_to_roll_back(local: LocalAgent, client: Cli
 def test_errors(local: LocalAgent, operation: str, params: Any, kind: type[Exception]) -> None:
     with dbapi.connect(local.url, autocommit=True) as connection, pytest.raises(kind):
         connection.execute(operation, params)
+
+
+def test_refused_ddl_spares_the_buffered_writes(local: LocalAgent, client: Client) -> None:
+    with dbapi.connect(local.url) as connection:
+        connection.execute("INSERT INTO notes (id) VALUES (1)")
+        with pytest.raises(dbapi.NotSupportedError, match="schema files"):
+            connection.execute("CREATE TABLE IF NOT EXISTS notes (id)")
+    assert client.query("SELECT id FROM notes").all() == [(1,)]
 
 
 def test_ddl_with_a_shared_schema() -> None:

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from itertools import chain, islice
 from typing import Any, Self
 
-from . import errors, sql, values
+from . import errors, messages, sql, values
 from .addresses import DEFAULT_URL
 from .client import Client
 from .lines import RowReader
@@ -186,6 +186,7 @@ class Connection:
         """The number of statements, buffered or run, since the last commit or rollback."""
         self._has_failed = False
         """True if the last commit failed, and nothing was written or rolled back since."""
+        self._is_schema_shared = False
         self._last: tuple[Transaction, ...] = ()
         """With several agents, the transactions that a read must wait for."""
 
@@ -242,6 +243,19 @@ class Connection:
     def _check(self) -> None:
         if self.closed:
             raise InterfaceError("the connection is closed")
+
+    def _accepts_ddl(self) -> bool:
+        """Asks the agent, so that a refusal comes from `execute` and spares the buffered writes. A shared schema stays shared."""
+        if not self._is_schema_shared:
+            session = self.client._session
+            with _translated():
+                try:
+                    request = messages.details(session.timeout)
+                    self._is_schema_shared = run(session.ask(request, messages.read_is_schema_shared, session.resend))
+                except errors.RequestFailed as error:
+                    if error.status != 404:  # Corrosion lacks the route.
+                        raise
+        return self._is_schema_shared
 
     def _run(self, statements: list[Checked]) -> Transaction:
         with _translated():
@@ -353,6 +367,11 @@ class Cursor:
         self.description, self.rowcount, self.lastrowid = None, -1, None
         if not isinstance(operation, str) or not (words := sql.words(operation)):
             raise ProgrammingError(f"{operation!r:.100} is not a statement")
+        if words[0] in sql.DDL and not self.connection._accepts_ddl():
+            raise NotSupportedError(
+                f"{words[0]} is not allowed: tables are declared in the schema files of the agents (db.schema_paths), "
+                'unless the agents are newer than 0.5 and have db.schema = "shared"'
+            )
         if words[0] in ("BEGIN", "COMMIT", "END") or (words[0] == "ROLLBACK" and "TO" not in words):
             raise NotSupportedError(f"{words[0]} is not allowed: call commit() and rollback() of the connection")
         if words[0] not in sql.READS | sql.WRITES | sql.DDL | {"SAVEPOINT", "RELEASE", "ROLLBACK", "ANALYZE"}:

@@ -121,6 +121,10 @@ def ready(timeout: float | None) -> Request:
     return Request("status", "GET", "/v1/ready", None, timeout, timeout)
 
 
+def details(timeout: float | None) -> Request:
+    return Request("status", "GET", "/v1/ready?details=true", None, timeout, timeout)
+
+
 def table_stats(tables: Iterable[str], timeout: float | None) -> Request:
     return Request("status", "POST", "/v1/table_stats", encode({"tables": list(tables)}), timeout, timeout)
 
@@ -165,6 +169,13 @@ def read_health(body: bytes) -> Health:
         case {"response": dict(numbers)} if numbers.keys() >= set(Health.__slots__):
             return Health(**{name: numbers[name] for name in Health.__slots__})
     raise unexpected(body)
+
+
+def read_is_schema_shared(body: bytes) -> bool:
+    """False for releases up to 0.5, which do not report it."""
+    if not isinstance(answer := _json(body), dict):
+        raise unexpected(body)
+    return answer.get("shared_schema") is True
 
 
 def read_table_stats(body: bytes) -> TableStats:

@@ -20,6 +20,9 @@ class Listeners:
             self.settings[key] = settings.get(key)
             if self.settings[key] in (None, f"{LOOPBACK}:0"):
                 self._reserve(name)
+        # A test that uses no services should find only its own tables.
+        if not any(key in settings for key in (*KEYS["consul"], *KEYS["dns"], "consul.create_tables")):
+            self.settings["consul.create_tables"] = False
 
     @property
     def reserved(self) -> list[tuple[str, int]]:

@@ -76,7 +76,7 @@ import Testing
         func shown(reading tables: Rights.Tables) -> [String] {
             var rights = Rights(name: "token")
             (rights.administers, rights.read) = (true, tables)
-            let text = overview.json(for: rights).text
+            let text = String(decoding: overview.json(for: rights).json(), as: UTF8.self)
             return ["birch", "billing", "t_v", "the host is down"].filter { text.contains($0) }
         }
         #expect(shown(reading: .named(["consul_services"])) == ["birch"])

@@ -98,17 +98,19 @@ def test_first_cluster(workspace: Workspace) -> None:
         check("loopback" in fourth.run("patina", "init", "join", "--address", "127.0.0.1", text=token, expect=1).stderr, "it joins")
 
         fourth.shell("useradd --system patina; install -d -o patina -g patina /var/lib/patina")
-        fourth.write("/etc/patina/config.toml", LONE.replace("[gossip]", 'schema_paths = ["/etc/patina/notes.sql"]\n[gossip]'))
-        fourth.write("/etc/patina/notes.sql", first.shell("patina schema show"))
+        fourth.write("/etc/patina/config.toml", LONE.replace("[gossip]", 'schema_paths = ["/etc/patina/draft.sql"]\n[gossip]'))
+        fourth.write("/etc/patina/draft.sql", "CREATE TABLE draft (id INTEGER NOT NULL PRIMARY KEY, text TEXT);")
         fourth.write("/lib/systemd/system/patina.service", "[Service]\nType=notify\nUser=patina\nExecStart=patina agent\n")
-        fourth.shell("systemctl start patina; patina exec \"INSERT INTO notes VALUES (4, 'alone')\"; cp /etc/patina/config.toml /tmp/was")
+        fourth.shell("systemctl start patina; patina exec \"INSERT INTO draft VALUES (4, 'alone')\"; cp /etc/patina/config.toml /tmp/was")
         fourth.run("patina", "init", "join", text=invitation)
         fourth.shell("cmp /tmp/was /etc/patina/config.toml.alone; grep -q sesame /etc/patina/config.toml")
         # The host is a member now, so this only replaces the standalone agent, which still runs.
         fourth.run("patina", "init", "join", text=token)
         fourth.shell("test ! -e /etc/systemd/system/patina.service")
         wait_for_note(fourth)
-        wait_until(lambda: "alone" in second.shell("patina query 'SELECT * FROM notes'"), 30, "the fourth host's row spreads", pause=0.1)
+        declare, read = ("patina", "exec", "CREATE INDEX draft_text ON draft (text)"), ("patina", "query", "SELECT * FROM draft")
+        wait_until(lambda: fourth.run(*declare, expect=None).returncode == 0, 30, "the fourth host declares its table", pause=0.1)
+        wait_until(lambda: "alone" in second.run(*read, expect=None).stdout, 30, "the fourth host's row spreads", pause=0.1)
 
         before = second.shell("cat /etc/patina/server_cert.pem")
         check("invite that address" in second.run("patina", "init", "renew", text=invitation, expect=1).stderr, "another host's is taken")

@@ -104,4 +104,5 @@ class PatinaDialect(SQLiteDialect):
     def _get_table_pragma(self, connection: Any, pragma: str, table_name: str, schema: str | None = None) -> Any:
         # A PRAGMA may use the connection's cached schema. Reading sqlite_master refreshes it.
         query = f"SELECT * FROM pragma_{pragma}(?, ?) WHERE EXISTS (SELECT 1 FROM sqlite_master)"
-        return connection.exec_driver_sql(query, (table_name, schema or "main")).fetchall()
+        rows = connection.exec_driver_sql(query, (table_name, schema or "main")).fetchall()
+        return [row for row in rows if not (pragma == "index_list" and row.name.startswith("__patina_rowids:"))]

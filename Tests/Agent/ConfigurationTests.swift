@@ -248,7 +248,7 @@ struct ConfigurationTests {
             ),
             (
                 "plaintext = true", "plaintext = true\nidle_timeout_secs = -1.5",
-                "patina.toml: gossip.idle_timeout_secs is -1.5, but must be an integer from 0 to 86400"
+                "patina.toml: gossip.idle_timeout_secs is -1.5, but must be a duration from \"0s\" to \"1d\"; a bare number means seconds"
             ),
             (
                 "plaintext = true", "plaintext = true\nbootstrap = 2026-11-22",
@@ -351,7 +351,7 @@ struct ConfigurationTests {
     func writeLog() throws {
         #expect(try parse(Self.minimal).database.store.writeLog == nil)
         #expect(try parse(Self.minimal, ["DB__WRITE_LOG": "30d"]).database.store.writeLog == .seconds(2_592_000))
-        for text in ["30", "0s", "-1d", "1.5h", "d", "36501d", "9223372036854775807d"] {
+        for text in ["0s", "-1d", "d", "36501d", "9223372036854775807d"] {
             #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["DB__WRITE_LOG": text]) }
         }
     }

@@ -10,7 +10,7 @@ struct ClusterOverview: Sendable {
         /// How many of the largest tables and the most expensive subscriptions are listed. All are counted.
         static let tables = 500
         static let subscriptions = 100
-        /// The maximum length of a subscription's query or a row's key.
+        /// The maximum length of a statement, a row's key or a service's name.
         static let text = 1_000
     }
 
@@ -21,6 +21,9 @@ struct ClusterOverview: Sendable {
     var certificates: [CertificateExpiry] = []
     /// When the last audit pass finished, in milliseconds since 1970.
     var lastAudit: Int64?
+    /// These two are nil if they were not collected, or not in time.
+    var services: ServiceSummary?
+    var rollout: RolloutSummary?
 
     /// The unredacted document, for the admin socket and for clients that may read all tables.
     var json: JSONValue { json(for: .everything) }
@@ -28,15 +31,19 @@ struct ClusterOverview: Sendable {
     /// Keys, values and queries are null unless the token may read their tables.
     func json(for rights: Rights) -> JSONValue {
         let hosts = OverviewHost.all(status.hosts, ownProblems: status.healthProblems)
+        let statistics: JSONValue = status.database.map { database($0, rights) } ?? .null
+        let copy: JSONValue = status.copy.map(Self.describe) ?? .null
+        let catalog: JSONValue = services?.json(for: rights) ?? .null
+        let schema: JSONValue = rollout?.json(for: rights) ?? .null
         return .members(
             ("time", .integer(time)), ("self", .string(status.actor.description)),
             ("health", .string(max(.ok, hosts.map(\.health).max() ?? .ok).rawValue)),
             ("attention", .array(ProblemGroup.all(hosts).map(\.json))), ("hosts", .array(hosts.map(\.json))),
             ("lag", LagMatrix(hosts).json),
             ("problems", .array(status.healthProblems.map(JSONValue.healthProblem))),
-            ("database", status.database.map { database($0, rights) } ?? .null),
+            ("database", statistics),
             ("unapplied", waiting(rights)), ("audit", audit(rights)), ("certificates", .array(certificates.map(Self.describe))),
-            ("copy", status.copy.map(Self.describe) ?? .null))
+            ("copy", copy), ("services", catalog), ("schema", schema))
     }
 
     private func database(_ reading: DatabaseStatistics, _ rights: Rights) -> JSONValue {
@@ -99,7 +106,7 @@ struct ClusterOverview: Sendable {
             ("installing", .boolean(copy.isInstalling)))
     }
 
-    private static func short(_ text: String) -> JSONValue {
+    static func short(_ text: String) -> JSONValue {
         let beginning = text.prefix(Limits.text)
         return .string(beginning.endIndex == text.endIndex ? text : String(beginning) + "…")
     }

@@ -121,6 +121,10 @@ def ready(timeout: float | None) -> Request:
     return Request("status", "GET", "/v1/ready", None, timeout, timeout)
 
 
+def details(timeout: float | None) -> Request:
+    return Request("status", "GET", "/v1/ready?details=true", None, timeout, timeout)
+
+
 def table_stats(tables: Iterable[str], timeout: float | None) -> Request:
     return Request("status", "POST", "/v1/table_stats", encode({"tables": list(tables)}), timeout, timeout)
 
@@ -167,6 +171,13 @@ def read_health(body: bytes) -> Health:
     raise unexpected(body)
 
 
+def read_is_schema_shared(body: bytes) -> bool:
+    """False for releases up to 0.5, which do not report it."""
+    if not isinstance(answer := _json(body), dict):
+        raise unexpected(body)
+    return answer.get("shared_schema") is True
+
+
 def read_table_stats(body: bytes) -> TableStats:
     match _json(body):
         case {"total_row_count": count, "invalid_tables": names}:
@@ -181,7 +192,8 @@ def failure(status: int, body: bytes, code: str | None = None) -> RequestFailed:
             reason, is_agents = str(said), True
         case _:
             reason, is_agents = body[:2000].decode(errors="replace").strip(), False
-    text = reason or "no reason was given"
+    # Agents keep this prefix for programs that were written for Corrosion.
+    text = reason.removeprefix("rusqlite: ") or "no reason was given"
     if status == 401:
         text = "the agent requires a valid token: pass the one in its api.authorization, or a named token"
     if status in (502, 503, 504):

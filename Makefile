@@ -291,7 +291,7 @@ measure: deps release ## Print the figures of results/agent.md, and some others,
 measure-capture: deps release ## Compare ten runs of 12 agents with their captured scenario: results/sim-to-live.md (15 minutes; needs an idle machine)
 	python3 scripts/measure/capture.py --patina $(RELEASE) $(OPTIONS)
 
-bench-postgres: deps release ## Run pgbench against the PostgreSQL port and Debian's PostgreSQL (OPTIONS="--seconds 10 --rounds 5")
+bench-postgres: deps release ## Compare with PostgreSQL and Consul (OPTIONS="--only rows,literals --seconds 1 --consul PATH")
 	@python3 scripts/measure/postgres.py --patina $(RELEASE) $(OPTIONS)
 
 measure-postgres-regression: deps release ## Count how the PostgreSQL port answers 40 of PostgreSQL's regression files (ONLY="join with")

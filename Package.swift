@@ -208,6 +208,7 @@ let package = Package(
             name: "budget",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaWeb", "PatinaHTTP", "PatinaSim", "CCallgrind",
+                "PatinaPostgresTypes", "PatinaPostgresSQL",
             ],
             path: "Tests/Budget/Program", swiftSettings: strict),
         .testTarget(

@@ -3,11 +3,14 @@ import PatinaPostgresTypes
 
 /// Translates statements from PostgreSQL's dialect to SQLite's. What it cannot translate exactly, it refuses with 0A000.
 package struct Translator {
-    private let scope: any RelationScope
-    private let context: FunctionContext
+    let scope: any RelationScope
+    package let context: FunctionContext
+    private let keepsStoredOutputs: Bool
 
     /// Literals are parsed during translation, with the settings and the object names of `context`.
-    package init(scope: any RelationScope, context: FunctionContext) {
+    /// - Parameter keepsStoredOutputs: Whether a query returns tables' columns as they are stored, for the caller to convert.
+    package init(scope: any RelationScope, context: FunctionContext, keepsStoredOutputs: Bool = false) {
+        self.keepsStoredOutputs = keepsStoredOutputs
         self.scope = scope
         self.context = context
     }
@@ -20,7 +23,10 @@ package struct Translator {
     /// - Parameter parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
     package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
         let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
-        let translation = Translation(scope: scope, context: context, parameterTypes: declared)
+        return try translate(statement, in: Translation(scope: scope, context: context, parameterTypes: declared))
+    }
+
+    func translate(_ statement: ParseNode, in translation: Translation) throws -> TranslatedStatement {
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
         translation.emitter.allowsSubqueries = true
         let writes = WriteStages(translation)
@@ -43,6 +49,8 @@ package struct Translator {
             TranslatedStatement.Column(
                 name: $0.name, type: $0.term.type, tableOID: $0.origin?.tableOID ?? 0, number: $0.origin?.number ?? 0)
         }
+        result.storedOutputs = parts.outputs?.map { parts.keepsStored ? $0.term.column?.stored : nil } ?? []
+        result.shortcuts = translation.emitter.shortcuts
         result.preceding = texts.dropLast()
         result.locksRows = translation.locksRows
         result.tables = translation.tables.withoutRepeats
@@ -95,7 +103,9 @@ package struct Translator {
         var plan = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(statement)
         let commonTables = plan.commonTables
         plan.commonTables = []
-        return StatementParts(command: .select, commonTables: commonTables, body: translation.plans.sql(plan), outputs: plan.outputs)
+        let keepsStored = keepsStoredOutputs && !plan.isDistinct && plan.compound == nil
+        let body = translation.plans.sql(plan, keepsStored: keepsStored)
+        return StatementParts(command: .select, commonTables: commonTables, body: body, outputs: plan.outputs, keepsStored: keepsStored)
     }
 
     private func truncate(_ statement: ParseNode, _ translation: Translation) throws -> TranslatedStatement {

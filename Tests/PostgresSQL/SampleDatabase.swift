@@ -66,7 +66,7 @@ final class SampleDatabase: RelationScope {
 
     func rows(_ statement: TranslatedStatement, prefix: String = "") throws -> [[Value]] {
         if let error = statement.planningError { throw error }
-        let binding = FunctionBinding(StatementFunctions(statement.functions, context))
+        let binding = FunctionBinding(StatementFunctions(statement.functions, shortcuts: statement.shortcuts, context))
         for sql in statement.preceding {
             let stage = try connection.prepareUncached(sql)
             if statement.bindCount > 0 { try stage.bind(1, binding.handle) }

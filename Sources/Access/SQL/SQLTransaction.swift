@@ -30,7 +30,8 @@ package protocol SessionSQLAccess: SQLAccess {
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void
 
-    /// Like `query(_:timeout:into:)`, but may run the query on the calling thread until it ends or the sink is full.
+    /// Like `query(_:timeout:into:)`, but may run the query on the calling thread until it ends or the sink is full. So may
+    /// the `resume` that the sink receives.
     ///
     /// - Parameter started: receives a function that cancels the query, before the thread begins to work on it.
     func queryOnThisThread(_ statement: Statement, into sink: any RowSink, started: (@escaping @Sendable () -> Void) -> Void)

@@ -1,15 +1,18 @@
 import Glibc
 import PatinaWeb
 
-/// A client's non-blocking socket, with or without TLS.
+/// A client's socket, with or without TLS. Its calls do not block unless they are asked to.
 struct ClientSocket: Sendable {
     let descriptor: CInt
     var tls: ServerTLSStream?
 
+    /// Returns false if `receive` cannot block, as with TLS.
+    func allowBlocking() -> Bool { tls == nil && fcntl(descriptor, F_SETFL, fcntl(descriptor, F_GETFL) & ~O_NONBLOCK) == 0 }
+
     /// Returns the number of bytes received, 0 if none are available yet, or nil if the connection has ended.
-    func receive(into buffer: UnsafeMutableRawBufferPointer) -> Int? {
+    func receive(into buffer: UnsafeMutableRawBufferPointer, blocks: Bool = false) -> Int? {
         if let tls { return tls.receive(into: buffer) }
-        let count = recv(descriptor, buffer.baseAddress, buffer.count, 0)
+        let count = recv(descriptor, buffer.baseAddress, buffer.count, blocks ? 0 : CInt(MSG_DONTWAIT))
         return count > 0 ? count : count < 0 && Self.isTemporary ? 0 : nil
     }
 
@@ -17,7 +20,7 @@ struct ClientSocket: Sendable {
     func send(_ bytes: ArraySlice<UInt8>) -> Int? {
         bytes.withUnsafeBytes { bytes in
             if let tls { return tls.send(bytes) }
-            let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL))
+            let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
             return count >= 0 ? count : Self.isTemporary ? 0 : nil
         }
     }

@@ -20,9 +20,13 @@ enum PostgresLimits {
     static let portalBytes = 16 << 20
     /// A query is suspended when it has produced this much that the session has not sent yet.
     static let batchBytes = 128 << 10
+    /// The same for rows that are encoded as they are read.
+    static let encodedBatchBytes = 60 << 10
     /// A session remembers the translations of query texts of this total size, each up to `cachedTextBytes` long.
     static let cachedTextsBytes = 32 << 10
     static let cachedTextBytes = 4 << 10
+    /// A session forgets its plans for statements that differ only in their literals once they exceed this size.
+    static let sharedPlansBytes = 1 << 20
     /// The catalogues that sessions share, one for each schema revision and set of rights.
     static let cachedCatalogs = 16
     /// COPY FROM collects this much before it takes the writer.

@@ -57,7 +57,7 @@ extension PostgresSession {
         while let row = try rows?.next() {
             if !isEncoded { try control.checkInterruption() }
             let fields = try zip(row, columns).map {
-                isEncoded ? $0.encodedField : try encode($0, as: $1.type, isBinary: isBinary, isLatin1: output.isLatin1)
+                isEncoded ? $0.encodedField : try context.encode($0, as: $1.type, isBinary: isBinary, isLatin1: output.isLatin1)
             }
             output.copyData { bytes in
                 bytes += header
@@ -115,7 +115,7 @@ extension PostgresSession {
                 try FunctionMeter.scope(context) {
                     try zip(fields, columns).map { field, target in
                         column = target.name
-                        let value = try decode(field, as: target.type.base, isBinary: isBinary)
+                        let value = try context.decode(field, as: target.type.base, isBinary: isBinary, isLatin1: output.isLatin1)
                         let fitted = value == .null || target.type.typmod < 0 ? value : try target.type.fit(value)
                         try FunctionMeter.charge(fitted.heldBytes)
                         return fitted

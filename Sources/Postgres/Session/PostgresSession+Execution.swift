@@ -10,14 +10,14 @@ import PatinaStore
 /// Runs statements on a reader, in a group commit, or in the transaction's lease or snapshot.
 extension PostgresSession {
     /// Runs the portal's statement up to its first rows.
-    func start(_ portal: Portal, formats: FormatCodes? = nil) throws -> StatementOutcome {
+    func start(_ portal: Portal, formats: FormatCodes? = nil, sendsAll: Bool = false) throws -> StatementOutcome {
         let outcome: StatementOutcome
         switch (portal.statement.body, portal.plan) {
         case (.utility(let entry), _):
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
         case (.definition(let entry), _): outcome = try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) }
-        case (_, let plan?): outcome = try run(plan, portal.parameters, formats: formats)
+        case (_, let plan?): outcome = try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll)
         case (_, nil): outcome = .done("")
         }
         portal.outcome = outcome
@@ -25,7 +25,8 @@ extension PostgresSession {
     }
 
     /// - Parameter formats: those in which the rows will be sent, if they are known. The rows may then come back encoded.
-    func run(_ plan: StatementPlan, _ parameters: [Value], formats: FormatCodes? = nil) throws -> StatementOutcome {
+    /// - Parameter sendsAll: whether the only use of the rows is one `ResultRows.send` without a limit.
+    func run(_ plan: StatementPlan, _ parameters: [Value], formats: FormatCodes? = nil, sendsAll: Bool = false) throws -> StatementOutcome {
         if let error = plan.planningError { throw error }
         if plan.writes || plan.locksRows || plan.changesSequences { try requireWritable(plan.command) }
         transaction.hasQueried = true
@@ -34,8 +35,9 @@ extension PostgresSession {
             if plan.writes || plan.changesSequences { try seedIdentities() }
             if plan.writes { return try write(statement, plan, formats: formats) }
             shared.statistics.reads.add(1, ordering: .relaxed)
-            let rows = try read(statement, plan)
-            rows.convert = conversion(from: plan.storedTypes)
+            let encoder = output.isLatin1 ? nil : formats.flatMap(plan.encoder)
+            let rows = try read(statement, plan, encoder: sendsAll ? encoder : nil)
+            (rows.convert, rows.encoder) = (plan.conversion(context), encoder)
             return StatementOutcome(tag: plan.tag, rows: rows)
         }
     }
@@ -52,10 +54,6 @@ extension PostgresSession {
         return try body(plan)
     }
 
-    private func conversion(from types: [StoredType?]?) -> (([Value]) throws -> [Value])? {
-        types.map { [context] types in { try SQLiteStatement.load($0, as: types, context) } }
-    }
-
     func requireWritable(_ command: @autoclosure () -> String) throws {
         guard transaction.isReadOnly else { return }
         // Programs written for Corrosion look for SQLite's wording.
@@ -67,14 +65,14 @@ extension PostgresSession {
 
     // MARK: Reading
 
-    private func read(_ statement: Statement, _ plan: StatementPlan) throws -> ResultRows {
-        guard plan.usesTables else { return stream(statement, binding: plan.binding, in: nil) }
+    private func read(_ statement: Statement, _ plan: StatementPlan, encoder: DataRowEncoder?) throws -> ResultRows {
+        guard plan.usesTables else { return stream(statement, binding: plan.binding, in: nil, encoder: encoder) }
         if plan.locksRows || transaction.isRepeatable, !transaction.holdsWriter, try !isWholeTransaction() {
             if plan.locksRows { try takeWriter() } else { try isolate(plan) }
         }
-        guard let handle = transaction.handle else { return try readCommitted(statement, plan) }
+        guard let handle = transaction.handle else { return try readCommitted(statement, plan, encoder: encoder) }
         guard plan.revision == schemaRevision else { throw StoreError.outdatedPlan }
-        guard transaction.holdsWriter else { return stream(statement, binding: plan.binding, in: handle) }
+        guard transaction.holdsWriter else { return stream(statement, binding: plan.binding, in: handle, encoder: encoder) }
         do {
             return ResultRows(try runInLease([statement], binding: plan.binding).last?.rows?.rows ?? [])
         } catch {
@@ -83,12 +81,12 @@ extension PostgresSession {
     }
 
     /// Nothing keeps the schema from changing while such a query starts, so its plan is checked again once it has its first rows.
-    private func readCommitted(_ statement: Statement, _ plan: StatementPlan) throws -> ResultRows {
+    private func readCommitted(_ statement: Statement, _ plan: StatementPlan, encoder: DataRowEncoder?) throws -> ResultRows {
         if scopeRevision != plan.revision { currentScope() }
         guard let planned = planner.scope?.schema, planned.revision == plan.revision else { throw StoreError.outdatedPlan }
         func isValid(at revision: UInt64) -> Bool { revision == plan.revision || plan.canRead(schema, plannedFor: planned) }
         guard isValid(at: schemaRevision) else { throw StoreError.outdatedPlan }
-        let rows = stream(statement, binding: plan.binding, in: nil)
+        let rows = stream(statement, binding: plan.binding, in: nil, encoder: encoder)
         if isValid(at: try sql.awaitSchemaRevision()) { return rows }
         // Only the client can decide to repeat the effects of a volatile function.
         if plan.isVolatile { throw PostgresError(StoreError.outdatedPlan) }
@@ -97,9 +95,10 @@ extension PostgresSession {
 
     /// Starts a query on a reader, or in a snapshot.
     func stream(
-        _ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?, access: (any SessionSQLAccess)? = nil
+        _ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?, access: (any SessionSQLAccess)? = nil,
+        encoder: DataRowEncoder? = nil
     ) -> ResultRows {
-        let sink = BatchSink()
+        let sink = BatchSink(encoder)
         var cancel: @Sendable () -> Void = {}
         if let snapshot {
             cancel = snapshot.query(statement, timeout: nil, into: sink)
@@ -111,15 +110,15 @@ extension PostgresSession {
             }
         }
         let batch = sink.take()
-        let failure = batch.failure.map { cause(of: $0, binding: binding) }
-        guard let resume = batch.resume else { return ResultRows(batch.rows, failure: failure) }
+        let failure = sink.encodingFailure ?? batch.failure.map { cause(of: $0, binding: binding) }
+        guard let resume = batch.resume else { return ResultRows(batch.rows, messages: sink.messages, failure: failure) }
         let advance = { [unowned self, cancel] (resume: @Sendable () -> Void) -> (BatchSink.Batch, (any Error)?) in
             control.onInterruption(cancel)
             resume()
             let batch = sink.take()
-            return (batch, batch.failure.map { cause(of: $0, binding: binding) })
+            return (batch, sink.encodingFailure ?? batch.failure.map { cause(of: $0, binding: binding) })
         }
-        return ResultRows(batch.rows, then: .init(cancel: cancel, advance: advance, resume: resume))
+        return ResultRows(batch.rows, messages: sink.messages, then: .init(cancel: cancel, advance: advance, resume: resume))
     }
 
     /// The store reports only that a function failed or that the statement was interrupted. The session knows why.
@@ -142,13 +141,13 @@ extension PostgresSession {
             if !plan.restartedTables.isEmpty { try sequences.restartIdentities(of: plan.restartedTables, in: currentScope().catalog) }
             return StatementOutcome(tag: plan.tag, changes: result?.rowsAffected ?? 0)
         }
-        let (convert, isLatin1) = (conversion(from: plan.storedTypes), output.isLatin1)
+        let (convert, isLatin1) = (plan.conversion(context), output.isLatin1)
         let encoder = formats.map { formats in
             ResultEncoder(memory: shared.memory) { [self] row in
                 try context.checkInterrupt()
                 return try zip(convert?(row) ?? row, columns.indices).map { value, index in
-                    try encode(value, as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1).map(Value.blob)
-                        ?? .null
+                    try context.encode(value, as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1)
+                        .map(Value.blob) ?? .null
                 }
             }
         }

@@ -17,11 +17,17 @@ extension PostgresSession {
             try charge.set(1_024 + 64 * text.utf8.count, for: "a statement")
             return known
         }
+        let shape = variables.effective.dialect == .postgres && declaredTypes?.isEmpty ?? true ? QueryShape(text) : nil
+        if let shape, let statement = planner.sharedPlans.statement(text, shape, declaredTypes: declaredTypes, context) {
+            try charge.set(text.utf8.count + (statement.plan?.memoryBytes ?? 0), for: "a statement")
+            return [statement]
+        }
         var statements: [ClientStatement] = []
         switch variables.effective.dialect {
         case .postgres:
             try charge.set(1_024 + ParseTree.estimatedBytes(of: text), for: "a statement")
             statements = try ParseTree(text).statements.map { ClientStatement($0, declaredTypes: declaredTypes) }
+            if statements.count == 1, case .query = statements[0].body { statements[0].shape = shape }
         case .sqlite:
             try charge.set(1_024 + SQLiteStatement.estimatedBytes(of: text), for: "a statement")
             for part in try SQLiteStatement.split(text) {
@@ -82,7 +88,12 @@ extension PostgresSession {
         let revision = scopeRevision
         if let plan = statement.plan, plan.revision == revision, plan.settingsEpoch == planner.settingsEpoch { return plan }
         switch statement.body {
-        case .query(let node): statement.plan = try translate(node, parameterTypes: statement.declaredTypes)
+        case .query(let node):
+            let plan = try translate(node, parameterTypes: statement.declaredTypes)
+            statement.plan = plan
+            if let shape = statement.shape.take(), let scope = planner.scope?.names {
+                planner.sharedPlans.learn(node, shape, from: plan, Translator(scope: scope, context: context, keepsStoredOutputs: true))
+            }
         case .text(let text):
             let charge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
             try charge.set(ParseTree.estimatedBytes(of: text), for: "a statement")
@@ -127,8 +138,8 @@ extension PostgresSession {
 
     func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> StatementPlan {
         guard Translator.handles(node) else { throw node.unsupported("this kind of statement here") }
-        let scope = currentScope()
-        let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
+        let translator = Translator(scope: currentScope(), context: context, keepsStoredOutputs: true)
+        let translated = try translator.translate(node, parameterTypes: parameterTypes)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
         (plan.migrations, plan.source) = (scopeMigrations, .query(node))
         if translated.constantGrowth > PostgresLimits.cachedTextBytes {

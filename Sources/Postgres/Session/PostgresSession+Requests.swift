@@ -52,7 +52,7 @@ extension PostgresSession {
             try timed {
                 try enterTransaction(for: statement)
                 let (portal, outcome) = try start(simple: statement)
-                let count = try sendRows(of: portal, limit: nil)
+                let count = try portal.sendRows(limit: nil, to: connection, context)
                 // The client must not see success if the commit fails.
                 if requestEnd == .here { try finishImplicitTransaction() }
                 output.commandComplete(outcome.tag.text(rows: outcome.changes ?? count))
@@ -74,7 +74,7 @@ extension PostgresSession {
         let unsent = output.bytes.count
         if isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
         do {
-            let outcome = try start(portal, formats: formats)
+            let outcome = try start(portal, formats: formats, sendsAll: true)
             if !isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
             return (portal, outcome)
         } catch let error as PostgresError where error == .changedResultType && attempt < PostgresLimits.planningAttempts {
@@ -160,7 +160,8 @@ extension PostgresSession {
         try charge.set(parameterBytes, for: "a portal")
         for (index, bytes) in request.parameters.enumerated() {
             let isBinary = request.parameterFormats.isBinary(index)
-            let value = try decode(bytes.map(Array.init), as: query.parameterTypes[index], isBinary: isBinary)
+            let value = try context.decode(
+                bytes.map(Array.init), as: query.parameterTypes[index], isBinary: isBinary, isLatin1: output.isLatin1)
             // A value can be far larger than its text, so the size of the message is no limit.
             parameterBytes += value.heldBytes
             try charge.set(parameterBytes, for: "a portal")
@@ -217,37 +218,13 @@ extension PostgresSession {
         try enterTransaction(for: portal.statement)
         guard portal.outcome == nil || portal.columns != nil else { throw PostgresError("55000", "the portal has already been run") }
         requestEnd = .ifSyncFollows
-        let outcome = try portal.outcome ?? start(portal, formats: portal.formats)
-        let count = try sendRows(of: portal, limit: rowLimit)
+        let outcome = try portal.outcome ?? start(portal, formats: portal.formats, sendsAll: rowLimit == nil)
+        let count = try portal.sendRows(limit: rowLimit, to: connection, context)
         guard count != rowLimit else {
             try retainRows(of: portal)
             return output.send(.portalSuspended)
         }
         output.commandComplete(outcome.tag.text(rows: outcome.changes ?? count))
-    }
-
-    /// Returns the number of rows sent.
-    private func sendRows(of portal: Portal, limit: Int?) throws -> Int {
-        guard let columns = portal.columns, let rows = portal.outcome?.rows else { return 0 }
-        var count = 0
-        while count != limit {
-            if !rows.isEncoded { try control.checkInterruption() }
-            let next = if let cursor = portal.cursor { try cursor.move(to: cursor.position + 1) } else { try rows.next() }
-            guard let row = next else { break }
-            try write(row, of: columns, formats: portal.formats, isEncoded: rows.isEncoded)
-            count += 1
-        }
-        return count
-    }
-
-    private func write(_ row: [Value], of columns: [ResultColumn], formats: FormatCodes, isEncoded: Bool) throws {
-        guard row.count >= columns.count else { throw PostgresError("XX000", "the result has fewer columns than were described") }
-        let isLatin1 = output.isLatin1
-        try output.row(columns: columns.count) { index in
-            if isEncoded { return row[index].encodedField }
-            return try encode(row[index], as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1)
-        }
-        try connection.flushIfFull()
     }
 
     /// Accounts for a portal that keeps rows for later, and keeps the session from occupying many read connections.

@@ -120,7 +120,7 @@ final class PostgresSession: @unchecked Sendable {
         let isInTransaction = transaction.isExplicit
         let timeout = isInTransaction ? variables.effective.idleInTransactionTimeout : variables.effective.idleTimeout
         let deadline = idleSince.flatMap { since in timeout.map { since + $0 } }
-        guard try connection.receive(until: deadline) == .timedOut else { return }
+        guard try connection.receive(until: deadline, wantsSignals: !channels.isEmpty) == .timedOut else { return }
         throw isInTransaction
             ? PostgresError("25P03", "terminating connection due to idle-in-transaction timeout")
             : PostgresError("57P05", "terminating connection due to idle-session timeout")

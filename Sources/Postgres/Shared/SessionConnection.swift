@@ -18,12 +18,14 @@ final class SessionConnection {
     @exclusivity(unchecked) var output = BackendWriter()
     /// The lease that pays for the time spent waiting for the socket.
     var lease: (any SQLTransaction)?
-    private let control: SessionControl
+    let control: SessionControl
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: PostgresLimits.socketBytes, alignment: 1)
+    private let canBlock: Bool
     private let inputCharge: SessionCharge
 
     init(_ control: SessionControl, memory: SessionMemory) {
         self.control = control
+        canBlock = control.socket.allowBlocking()
         inputCharge = SessionCharge(memory, allowance: SessionCharge.allowance)
     }
 
@@ -51,8 +53,17 @@ final class SessionConnection {
     func flushIfFull() throws(PostgresError) { if output.bytes.count >= PostgresLimits.socketBytes { try flush() } }
 
     /// Waits for more input.
-    func receive(until deadline: Instant? = nil) throws(PostgresError) -> Wakeup {
+    ///
+    /// - Parameter wantsSignals: if false, only a termination must end the wait, which can save a system call.
+    func receive(until deadline: Instant? = nil, wantsSignals: Bool = true) throws(PostgresError) -> Wakeup {
         try chargeInput()
+        if canBlock, !wantsSignals, deadline == nil {
+            lease?.setWaitingForClient(true)
+            defer { lease?.setWaitingForClient(false) }
+            guard let count = try control.receiveBlocking(into: buffer) else { throw end(.disconnected) }
+            requests.receive(UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+            return count > 0 ? .received : .signalled
+        }
         while true {
             if let reason = control.termination { throw reason }
             // TLS may hold decrypted bytes that the socket does not show.

@@ -32,6 +32,8 @@ final class SessionControl: Sendable {
         var messages: [ChannelMessage] = []
         var messageBytes = 0
         var resumes: [Stop] = []
+        /// The session is blocked in `recv`, where it does not hear the bell. Its socket stays open meanwhile.
+        var isReceiving = false
     }
 
     private struct Stop: Sendable {
@@ -107,6 +109,17 @@ final class SessionControl: Sendable {
         }
     }
 
+    /// Like `ClientSocket.receive`, but waits for input or for the session's termination.
+    func receiveBlocking(into buffer: UnsafeMutableRawBufferPointer) throws(PostgresError) -> Int? {
+        let reason = state.withLock { state in
+            state.isReceiving = state.termination == nil
+            return state.termination
+        }
+        if let reason { throw reason }
+        defer { state.withLock { $0.isReceiving = false } }
+        return socket.receive(into: buffer, blocks: true)
+    }
+
     func takeMessages() -> [ChannelMessage] {
         let (messages, resumes) = state.withLock { state in
             defer { (state.messages, state.messageBytes, state.resumes) = ([], 0, []) }
@@ -156,6 +169,7 @@ final class SessionControl: Sendable {
             change(&state)
             guard state.termination != nil || state.interruption != nil else { return nil }
             isInterrupted.store(true, ordering: .relaxed)
+            if state.isReceiving, state.termination != nil { shutdown(socket.descriptor, CInt(SHUT_RD)) }
             return state.stop.take()
         }
         eventfd_write(bell, 1)

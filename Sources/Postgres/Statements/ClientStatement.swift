@@ -26,6 +26,8 @@ final class ClientStatement {
     /// The types that the client declared, with `unknown` for those to infer. Nil if the statement cannot have parameters.
     let declaredTypes: [PostgresType]?
     var plan: StatementPlan?
+    /// Set until it is first planned, if it is a whole query text that might share a plan.
+    var shape: QueryShape?
 
     init(_ body: Body, declaredTypes: [PostgresType]? = nil) { (self.body, self.declaredTypes) = (body, declaredTypes) }
 
@@ -88,6 +90,10 @@ final class StatementPlan {
     var bindCount: Int?
     /// In SQLite's dialect, how each column is stored; nil for an expression, which is returned as text.
     var storedTypes: [StoredType?]?
+    /// Set for a translated statement that returns rows.
+    private(set) var outputs: StoredOutputs?
+    /// The values that a `SharedTranslation` binds in the place of parameters.
+    var literals: [Value]?
     /// The statement calls `nextval` or `setval`.
     var changesSequences = false
     private var functionCount = 0
@@ -100,7 +106,11 @@ final class StatementPlan {
         (self.sql, self.tag, self.revision, self.settingsEpoch) = (sql, tag, revision, settingsEpoch)
     }
 
-    convenience init(_ translated: TranslatedStatement, context: FunctionContext, revision: UInt64, settingsEpoch: Int) {
+    /// - Parameter model: an earlier plan of the same translation.
+    convenience init(
+        _ translated: TranslatedStatement, context: FunctionContext, revision: UInt64, settingsEpoch: Int,
+        sharing model: StatementPlan? = nil
+    ) {
         let tag: CommandTag =
             switch translated.command {
             case .select: .counted("SELECT")
@@ -111,17 +121,36 @@ final class StatementPlan {
             }
         self.init(sql: translated.sql, tag: tag, revision: revision, settingsEpoch: settingsEpoch)
         (preceding, parameterTypes, bindCount) = (translated.preceding, translated.parameterTypes, translated.bindCount)
-        columns = translated.columns?.map { ResultColumn(name: $0.name, type: $0.type, table: $0.tableOID, number: $0.number) }
         (writes, locksRows, usesTables) = (translated.writes, translated.locksRows, !translated.tables.isEmpty)
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
         if translated.restartsIdentity { restartedTables = translated.tables }
-        (tables, isVolatile) = (translated.tables.map(folded), !translated.volatileFunctions.isEmpty)
-        if !translated.functions.isEmpty { binding = FunctionBinding(StatementFunctions(translated.functions, context)) }
+        isVolatile = !translated.volatileFunctions.isEmpty
+        if let model {
+            (columns, outputs, tables, binding) = (model.columns, model.outputs, model.tables, model.binding)
+            return
+        }
+        columns = translated.columns?.map { ResultColumn(name: $0.name, type: $0.type, table: $0.tableOID, number: $0.number) }
+        if columns != nil { outputs = StoredOutputs(translated.storedOutputs, context) }
+        tables = translated.tables.map(folded)
+        guard !translated.functions.isEmpty else { return }
+        binding = FunctionBinding(StatementFunctions(translated.functions, shortcuts: translated.shortcuts, context))
     }
 
+    /// Converts a row that `sql` returns to working forms.
+    func conversion(_ context: FunctionContext) -> (([Value]) throws -> [Value])? {
+        guard let storedTypes else { return outputs?.workingForms }
+        return { try SQLiteStatement.load($0, as: storedTypes, context) }
+    }
+
+    /// Nil in SQLite's dialect.
+    func encoder(_ formats: FormatCodes) -> DataRowEncoder? { columns.flatMap { outputs?.encoder(for: $0, formats) } }
+
     /// Roughly the memory that the plan occupies.
-    var memoryBytes: Int { 1_024 + sql.utf8.count + 400 * functionCount + 64 * (columns?.count ?? 0) + 8 * parameterTypes.count }
+    var memoryBytes: Int {
+        let values = 8 * parameterTypes.count + (literals?.memoryBytes ?? 0)
+        return 1_024 + sql.utf8.count + 400 * functionCount + 192 * (columns?.count ?? 0) + values
+    }
 
     /// Whether a query's tables still have the columns for which it was planned.
     func canRead(_ current: SessionSchema, plannedFor planned: SessionSchema) -> Bool {
@@ -150,7 +179,7 @@ final class StatementPlan {
         var values: [Value] = []
         values.reserveCapacity(bindCount)
         values.append(binding?.handle ?? .null)
-        values.append(contentsOf: parameters.prefix(bindCount - 1))
+        values.append(contentsOf: (literals ?? parameters).prefix(bindCount - 1))
         return Statement(sql, .positional(values))
     }
 }

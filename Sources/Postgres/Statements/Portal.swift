@@ -33,6 +33,27 @@ final class Portal {
     init(_ statement: ClientStatement, plan: StatementPlan?, parameters: [Value], columns: [ResultColumn]?, formats: FormatCodes) {
         (self.statement, self.plan, self.parameters, self.columns, self.formats) = (statement, plan, parameters, columns, formats)
     }
+
+    /// Returns the number of rows sent.
+    func sendRows(limit: Int?, to connection: SessionConnection, _ context: FunctionContext) throws -> Int {
+        guard let columns, let rows = outcome?.rows else { return 0 }
+        if cursor == nil, let count = try rows.send(limit: limit, to: connection) { return count }
+        var count = 0
+        while count != limit {
+            if !rows.isEncoded { try connection.control.checkInterruption() }
+            let next = if let cursor { try cursor.move(to: cursor.position + 1) } else { try rows.next() }
+            guard let row = next else { break }
+            guard row.count >= columns.count else { throw PostgresError("XX000", "the result has fewer columns than were described") }
+            let isLatin1 = connection.output.isLatin1
+            try connection.output.row(columns: columns.count) { index in
+                if rows.isEncoded { return row[index].encodedField }
+                return try context.encode(row[index], as: columns[index].type, isBinary: formats.isBinary(index), isLatin1: isLatin1)
+            }
+            try connection.flushIfFull()
+            count += 1
+        }
+        return count
+    }
 }
 
 /// The position of a cursor, and the rows that it has passed, for as long as they fit `PostgresLimits.portalBytes`.

@@ -12,6 +12,7 @@ final class BatchSink: RowSink {
         var resume: Resume?
         var isClosed = false
         var failure: StoreError?
+        var encodingFailure: (any Error)?
     }
 
     private struct Resume: Sendable {
@@ -26,10 +27,27 @@ final class BatchSink: RowSink {
     }
 
     private let state = Monitor(State())
+    private let encoder: DataRowEncoder?
+    /// With an encoder, the rows go here instead of into the batches.
+    let messages: DataRows?
+
+    init(_ encoder: DataRowEncoder?) { (self.encoder, messages) = (encoder, encoder.map { _ in DataRows() }) }
+
+    /// Why the sink has ended the query. For an interruption, the query's own failure has the reason.
+    var encodingFailure: (any Error)? {
+        state.withLock { $0.encodingFailure }.flatMap { $0 as? StoreError == .interrupted ? nil : $0 }
+    }
 
     func open(columns: [String]) {}
 
     func append(_ row: UnsafeBufferPointer<Cell>) -> Bool {
+        if let encoder, let messages {
+            do { try encoder.append(row, to: messages) } catch {
+                state.withLock { $0.encodingFailure = error }
+                return true
+            }
+            return messages.byteCount >= PostgresLimits.encodedBatchBytes
+        }
         let values = row.map(\.value)
         return state.withLock { state in
             state.rows.append(values)
@@ -40,7 +58,10 @@ final class BatchSink: RowSink {
 
     func flush(resume: @escaping @Sendable () -> Void) -> RowSinkState {
         state.withLockSignalling { state in
-            guard state.bytes >= PostgresLimits.batchBytes else { return .ready }
+            if state.encodingFailure != nil { return .gone }
+            guard state.bytes >= PostgresLimits.batchBytes || messages?.byteCount ?? 0 >= PostgresLimits.encodedBatchBytes else {
+                return .ready
+            }
             state.resume = Resume(call: resume)
             return .full
         }
@@ -74,13 +95,17 @@ final class ResultRows {
     private var query: Suspended?
     private var generator: (() throws -> [Value]?)?
     private var charge: SessionCharge?
-    /// Converts the stored values of a statement in SQLite's dialect.
+    /// Set if the query encodes its rows as it reads them. Only `send` can then take them.
+    private var messages: DataRows?
+    /// Encodes the rows before `convert`, in the formats of their portal.
+    var encoder: DataRowEncoder?
+    /// Converts the stored values among the rows.
     var convert: (([Value]) throws -> [Value])?
     /// The rows belong to a write that has committed, so sending them must not fail. Each field is NULL, or a blob in the client's format.
     private(set) var isEncoded = false
 
-    init(_ rows: [[Value]], failure: (any Error)? = nil, then query: Suspended? = nil) {
-        (self.rows, self.failure, self.query) = (rows, failure, query)
+    init(_ rows: [[Value]], messages: DataRows? = nil, failure: (any Error)? = nil, then query: Suspended? = nil) {
+        (self.rows, self.messages, self.failure, self.query) = (rows, messages, failure, query)
     }
 
     convenience init(encoded rows: [[Value]], charge: SessionCharge) {
@@ -99,7 +124,45 @@ final class ResultRows {
     /// Whether a read connection is in use for further rows.
     var isStreaming: Bool { query != nil }
 
-    func next() throws -> [Value]? {
+    func next() throws -> [Value]? { try nextUnconverted().map { try convert?($0) ?? $0 } }
+
+    /// Sends rows with the encoder, and returns their number; nil if they need the general conversion.
+    func send(limit: Int?, to connection: SessionConnection) throws -> Int? {
+        if let messages { return try sendAll(messages, to: connection) }
+        guard let encoder, !connection.output.isLatin1 else { return nil }
+        let message = DataRows()
+        var count = 0
+        while count != limit {
+            try connection.control.checkInterruption()
+            guard let row = try nextUnconverted() else { break }
+            try encoder.append(row, to: message)
+            count += message.move(to: &connection.output.bytes)
+            try connection.flushIfFull()
+        }
+        return count
+    }
+
+    private func sendAll(_ messages: DataRows, to connection: SessionConnection) throws -> Int {
+        // The portal may outlive its request, and is not charged for the buffer.
+        self.messages = nil
+        var count = 0
+        do {
+            while true {
+                try connection.control.checkInterruption()
+                count += messages.move(to: &connection.output.bytes)
+                try connection.flushIfFull()
+                guard query != nil else { break }
+                _ = advance()
+            }
+        } catch {
+            query.take()?.cancel()
+            failure = error
+        }
+        if let failure { throw failure }
+        return count
+    }
+
+    private func nextUnconverted() throws -> [Value]? {
         if let generator { return try generator() }
         while position == rows.count {
             (rows, position, charge) = ([], 0, nil)
@@ -110,7 +173,7 @@ final class ResultRows {
             rows = advance()
         }
         position += 1
-        return try convert?(rows[position - 1]) ?? rows[position - 1]
+        return rows[position - 1]
     }
 
     /// Accounts for the rows of a portal that outlives its request.

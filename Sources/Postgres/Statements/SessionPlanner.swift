@@ -12,7 +12,8 @@ struct SessionPlanner {
 
     /// Counts the changes of settings on which plans depend.
     private(set) var settingsEpoch = 0
-    var scope: (schema: SessionSchema, names: CatalogScope)?
+    var scope: (schema: SessionSchema, names: CatalogScope)? { didSet { sharedPlans = SharedPlans() } }
+    private(set) var sharedPlans = SharedPlans()
     private var texts: [Text: [ClientStatement]] = [:]
     private var textBytes = 0
 

@@ -48,6 +48,8 @@ final class Translation {
     let plans = PlanEmitter()
     /// Nil if the statement may have no parameters.
     var parameterTypes: [PostgresType]?
+    /// Nil unless the parameters stand for literals. Each call then computes a further parameter from the earlier ones.
+    var literalCalls: [HostedProgram]?
     /// One entry for each mention of a table.
     var tables: [String] = []
     /// One entry for each call.
@@ -174,7 +176,7 @@ extension Translation {
     func folded(_ term: Term) -> Term {
         guard case .call(let call) = term.kind, call.function.volatility == .immutable else { return term }
         let values = term.arguments.compactMap(\.constant)
-        guard values.count == term.arguments.count else { return term }
+        guard values.count == term.arguments.count else { return foldedForEachExecution(call, term) ?? term }
         // A long result, as of `repeat`, would stay in memory with the prepared statement. The meter stops the call before it builds one.
         let given = values.reduce(32) { $0 + $1.contentLength + 16 }
         let longest = given + min(4096 + 7 * given, max(0, Self.maximumFoldedGrowth - constantGrowth))

@@ -11,6 +11,7 @@ final class TermEmitter {
     static let comparisons: Set = ["=", "<>", "!=", "<", "<=", ">", ">="]
 
     private(set) var functions: [BoundFunction] = []
+    private(set) var shortcuts: [Int: ScalarShortcut] = [:]
     private(set) var bindCount = 0
     /// SQLite allows subqueries in statements, but not in the expressions of a schema.
     var allowsSubqueries = false
@@ -122,6 +123,7 @@ final class TermEmitter {
             try program.evaluate(try HostedProgram.unpack(call.values, layers: layers), call.context)
         }
         function.function.copiesArguments = false
+        if layers == 0 { shortcuts[functions.count] = program.shortcut }
         return "patina_call(\(([selector(function)] + arguments).joined(separator: ", ")))"
     }
 
@@ -135,7 +137,10 @@ final class TermEmitter {
         default:
             leaves.append(unchecked(term))
             let leaf = HostedProgram.argument(leaves.count - 1)
-            return term.column?.stored.map { .call(FunctionLibrary.load($0), [leaf]) } ?? leaf
+            guard let stored = term.column?.stored else { return leaf }
+            let load = HostedProgram.call(FunctionLibrary.load(stored), [leaf])
+            // The expressions of a schema must be charged the same steps by every release.
+            return allowsSubqueries ? .column(leaves.count - 1, CanonicalForm(stored.type), otherwise: load) : load
         }
     }
 
@@ -156,11 +161,15 @@ enum HostedProgram: Sendable {
     case argument(Int)
     case constant(Value)
     indirect case call(BoundFunction, [HostedProgram])
+    /// An argument that is a stored value.
+    indirect case column(Int, CanonicalForm, otherwise: HostedProgram)
 
     func evaluate(_ arguments: [Value], _ context: FunctionContext) throws -> Value {
         switch self {
         case .argument(let index): index < arguments.count ? arguments[index] : .null
         case .constant(let value): value
+        case .column(let index, let form, let load):
+            try (index < arguments.count ? form.value(of: arguments[index]) : nil) ?? load.evaluate(arguments, context)
         case .call(let function, let operands): try function.call(context) { try operands.map { try $0.evaluate(arguments, context) } }
         }
     }

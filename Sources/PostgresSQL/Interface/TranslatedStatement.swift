@@ -17,7 +17,7 @@ package struct TranslatedStatement: Sendable {
     }
 
     package var command: Command
-    /// `?1` is the handle of the function host, and `$n` is `?(n+1)` in its working form. The result values are working forms.
+    /// `?1` is the handle of the function host, and `$n` is `?(n+1)` in its working form.
     package var sql: String
     /// Writes that run before `sql` in the same transaction, with the same values. They come from TRUNCATE or from a WITH clause.
     package var preceding: [String] = []
@@ -26,6 +26,8 @@ package struct TranslatedStatement: Sendable {
     package var parameterTypes: [PostgresType] = []
     /// Nil if the statement returns no rows. It is empty for `SELECT FROM t`, where SQLite returns one column that is to be ignored.
     package var columns: [Column]?
+    /// For each column, its type if `sql` returns stored values, and nil if it returns working forms.
+    package var storedOutputs: [StoredType?] = []
     /// Whether the statement has FOR UPDATE or a similar clause.
     package var locksRows = false
     /// The tables that the statement reads or writes.
@@ -40,6 +42,7 @@ package struct TranslatedStatement: Sendable {
     package var planningError: PostgresError?
     /// What `sql` calls by index.
     package var functions: [BoundFunction] = []
+    package var shortcuts: [Int: ScalarShortcut] = [:]
     /// The bytes that the statement's constants have beyond their text.
     package var constantGrowth = 0
 

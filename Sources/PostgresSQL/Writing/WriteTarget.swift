@@ -157,4 +157,6 @@ struct StatementParts {
     var commonTables: [String]
     var body: String
     var outputs: [SelectPlan.Output]?
+    /// Whether the outputs that are tables' columns have their stored forms.
+    var keepsStored = false
 }

@@ -37,7 +37,7 @@ struct CivilDate {
 
     var isLeapYear: Bool { year % 4 == 0 && (year % 100 != 0 || year % 400 == 0) }
     var daysInMonth: Int64 { month == 2 ? (isLeapYear ? 29 : 28) : [4, 6, 9, 11].contains(month) ? 30 : 31 }
-    var isValid: Bool { (1...12).contains(month) && day >= 1 && day <= daysInMonth }
+    var isValid: Bool { (1...12).contains(month) && day >= 1 && (day <= 28 || day <= daysInMonth) }
     /// Sunday is 0.
     var weekday: Int64 { (days + 6).floored(by: 7).remainder }
     /// Monday is 1.

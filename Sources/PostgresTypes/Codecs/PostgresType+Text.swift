@@ -111,11 +111,7 @@ extension PostgresType {
 
     /// Fails if the number is outside the range of this integer or oid type.
     func checked(_ number: Int64) throws -> Value {
-        let fits =
-            oid == Self.int8.oid
-            || (oid == Self.int4.oid
-                ? Int32(exactly: number) != nil : oid == Self.int2.oid ? Int16(exactly: number) != nil : UInt32(exactly: number) != nil)
-        guard fits else { throw PostgresError.outOfRange(kind == .integer ? description : "OID") }
+        guard integerRange.contains(number) else { throw PostgresError.outOfRange(kind == .integer ? description : "OID") }
         return .integer(number)
     }
 

@@ -5,8 +5,17 @@ import PatinaSQLite
 package final class StatementFunctions: FunctionHost {
     private let functions: [BoundFunction]
     private let context: FunctionContext
+    private let shortcuts: [ScalarShortcut?]
 
-    package init(_ functions: [BoundFunction], _ context: FunctionContext) { (self.functions, self.context) = (functions, context) }
+    /// - Parameter shortcuts: by the index of their functions.
+    package init(_ functions: [BoundFunction], shortcuts: [Int: ScalarShortcut] = [:], _ context: FunctionContext) {
+        (self.functions, self.context) = (functions, context)
+        self.shortcuts = functions.indices.map { shortcuts[$0] }
+    }
+
+    package func shortcut(_ function: Int, _ arguments: UnsafeBufferPointer<Cell>) -> Value? {
+        shortcuts.indices.contains(function) ? shortcuts[function]?.evaluate(arguments) : nil
+    }
 
     private func function(at index: Int) throws -> BoundFunction {
         guard functions.indices.contains(index) else { throw PostgresError("XX000", "the statement has no function \(index)") }

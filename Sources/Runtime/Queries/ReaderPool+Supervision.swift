@@ -31,7 +31,7 @@ enum Supervision: Sendable {
 /// The supervisor thread, which keeps slow queries and slow clients from blocking others.
 extension ReaderPool {
     /// The thread of a job that runs longer than this gets a lower priority.
-    private static let long = Duration.milliseconds(50)
+    static let long = Duration.milliseconds(50)
     /// The number of idle checks after which the supervisor exits.
     private static let supervisorIdleChecks = 100
 
@@ -58,9 +58,9 @@ extension ReaderPool {
             let now = Instant.now
             let (running, expired, isSaturated, isOver) = state.withLock { state -> ([RunningQuery], [RunningQuery], Bool, Bool) in
                 let isBusy = lowerPriority(&state, now)
-                // No job was taken since the last check, so all threads have long jobs.
+                // No job was taken since the last check, and no thread is about to take one, so all have long jobs.
                 let jobs = state.jobs - (state.isPaused ? state.queries.count : 0)
-                let isStuck = jobs > 0 && state.taken == taken && state.threads.count < bounds.connections
+                let isStuck = jobs > 0 && state.idleThreads == 0 && state.taken == taken && state.threads.count < bounds.connections
                 if isStuck || (state.idleThreads < jobs && state.threads.count < usualThreads) { startReading(&state) }
                 taken = state.taken
                 let isSaturated = !state.queries.isEmpty && state.open.count >= bounds.connections - bounds.reserved

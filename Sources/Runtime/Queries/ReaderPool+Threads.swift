@@ -5,6 +5,8 @@ import PatinaStore
 /// The state of one reader thread. It is accessed only under the pool's lock.
 final class ReaderThread: @unchecked Sendable {
     var number: ThreadID?
+    /// It counts towards `idleThreads`, as it does while it starts.
+    @exclusivity(unchecked) var isIdle = true
     /// When the thread's current job started; nil while it is idle.
     @exclusivity(unchecked) var since: Instant?
     /// The thread's priority was lowered because of a long job. That cannot be undone, so the thread exits after the job.
@@ -22,7 +24,7 @@ extension ReaderPool {
     }
 
     /// An idle connection, or permission to open one.
-    private struct Seat { let opened: ReaderConnection? }
+    struct Seat { let opened: ReaderConnection? }
 
     /// The maximum number of idle connections.
     private static let keptConnections = 8
@@ -30,6 +32,7 @@ extension ReaderPool {
     func startReading(_ state: inout State) {
         let thread = ReaderThread()
         state.threads.append(thread)
+        state.idleThreads += 1
         startThread(named: "patina-reader") { [self] in run(thread) }
     }
 
@@ -96,22 +99,20 @@ extension ReaderPool {
 
     /// Waits for work; nil if the thread must exit.
     private func next(_ thread: ReaderThread) -> Work? {
-        var isIdle = false
         let work: Work?? = state.wait { state -> Work?? in
             (thread.since, thread.loan) = (nil, nil)
+            if thread.isIdle { state.idleThreads -= 1 }
+            thread.isIdle = false
             guard !thread.isDeprioritised else { return .some(nil) }
             if let work = take(&state) {
-                if isIdle { state.idleThreads -= 1 }
                 state.taken &+= 1
                 thread.since = .now
                 return work
             }
-            if state.isStopped {
-                if isIdle { state.idleThreads -= 1 }
-                return .some(nil)
-            }
-            if !isIdle { state.idleThreads += 1 }
-            isIdle = true
+            // The threads that were started beside long queries are not needed once the usual number is idle.
+            if state.isStopped || state.idleThreads >= usualThreads { return .some(nil) }
+            state.idleThreads += 1
+            thread.isIdle = true
             return nil
         }
         return work ?? nil
@@ -138,7 +139,7 @@ extension ReaderPool {
     }
 
     /// Nil at the connection limit.
-    private func takeConnection(_ state: inout State) -> Seat? {
+    func takeConnection(_ state: inout State) -> Seat? {
         if let connection = state.idle.popLast() { return Seat(opened: connection) }
         guard state.connections < bounds.connections else { return nil }
         state.connections += 1
@@ -146,10 +147,11 @@ extension ReaderPool {
     }
 
     /// Returns a connection, or the permission to open one.
-    private func giveBack(_ connection: ReaderConnection?, _ change: (inout State) -> Void = { _ in }) {
+    private func giveBack(_ connection: ReaderConnection?, keeping limit: Int = keptConnections, _ change: (inout State) -> Void = { _ in })
+    {
         let (isKept, isAwaited) = state.withLock { state in
             change(&state)
-            if let connection, !state.isStopped, state.idle.count < Self.keptConnections {
+            if let connection, !state.isStopped, state.idle.count < limit {
                 state.idle.append(connection)
                 return (true, state.jobs > 0)
             }
@@ -157,7 +159,10 @@ extension ReaderPool {
             return (false, state.jobs > 0)
         }
         if isAwaited { state.wakeOne() }
-        if !isKept { connection?.close(watchdog) }
+        guard !isKept else { return }
+        connection?.close(watchdog)
+        // A query on its caller's thread may end after the pool's last thread.
+        endIfDone()
     }
 
     // MARK: Running jobs
@@ -201,7 +206,7 @@ extension ReaderPool {
         let connection = query.finish()
         ending()
         query.sink.close(failure)
-        giveBack(connection) { state in
+        giveBack(connection, keeping: query.hasCallerThread ? callerLimit : Self.keptConnections) { state in
             query.place = .ended
             state.open.removeAll { $0 === query }
         }
@@ -231,7 +236,9 @@ extension ReaderPool {
         }
         while true {
             if let verdict = state.withLock({ _ in query.verdict }) { throw verdict }
-            let isOver = try QueryMemory.counted { () throws(StoreError) in try query.advance(resume: { [self] in resume(query) }) }
+            let isOver = try QueryMemory.counted { () throws(StoreError) in
+                try query.advance(resume: { [self] in if query.hasCallerThread { resumeOnThisThread(query) } else { resume(query) } })
+            }
             if isOver { return true }
             if rest(query) { return false }
         }

@@ -30,9 +30,11 @@ final class RunningQuery: @unchecked Sendable {
     var place = Place.waiting
     /// Why the query was cancelled; nil if it was not.
     var verdict: StoreError?
-    /// When the query was queued or suspended.
+    /// When the query was queued, suspended, or taken up by its caller.
     var since = Instant.now
     var connection: ReaderConnection?
+    /// Its caller has a thread of its own, on which it also resumes the query.
+    @exclusivity(unchecked) var hasCallerThread = false
     /// If set, the query is only compiled, and this receives its columns.
     @exclusivity(unchecked) var describe: (([DescribedColumn]) -> Void)?
     private var cursor: RowCursor?

@@ -16,6 +16,13 @@ package protocol FunctionHost: AnyObject, Sendable {
     /// `FROM patina_rows(handle, function, arguments…)`, with up to `FunctionBinding.rowArgumentLimit` arguments. Its columns are `c0`,
     /// `c1` and so on, and `rowid` counts its rows from 1. A call whose last arguments are NULL still receives them.
     func rows(_ function: Int, _ arguments: [Value]) throws -> any HostedRows
+
+    /// The result of `call`, if the host can compute it from borrowed arguments. Otherwise it returns nil, and `call` follows.
+    func shortcut(_ function: Int, _ arguments: UnsafeBufferPointer<Cell>) -> Value?
+}
+
+extension FunctionHost {
+    package func shortcut(_ function: Int, _ arguments: UnsafeBufferPointer<Cell>) -> Value? { nil }
 }
 
 /// The state of an aggregate function for one group or window frame.
@@ -51,6 +58,21 @@ package final class FunctionBinding: Sendable {
                 failure.withLock { $0 = error }
                 throw .sqlite(code: 1, message: "\(error)", sql: nil)
             }
+        }
+    }
+
+    /// The target that one connection used last, so that its calls do not take the lock that all connections share.
+    package final class RecentTarget {
+        @exclusivity(unchecked) private var handle: Int64 = -1
+        @exclusivity(unchecked) private weak var target: Target?
+
+        package init() {}
+
+        package func target(of handle: Int64) throws(StoreError) -> Target {
+            if handle == self.handle, let target { return target }
+            let found = try FunctionBinding.target(of: handle)
+            (self.handle, target) = (handle, found)
+            return found
         }
     }
 

@@ -7,11 +7,14 @@ package enum HostedFunctions {
     package static func install(on connection: Connection) throws(StoreError) {
         // A schema cannot use them, because the host exists only while its client's statement runs.
         let flags = SQLITE_UTF8 | SQLITE_DIRECTONLY
+        // The connection keeps it through `patina_call`, whose destructor releases it.
+        let recent = Unmanaged.passRetained(FunctionBinding.RecentTarget()).toOpaque()
         let codes = [
             sqlite3_create_function_v2(
-                connection.handle, "patina_call", -1, flags, nil, { HostedFunctions.call($0, $1, $2) }, nil, nil, nil),
+                connection.handle, "patina_call", -1, flags, recent, { HostedFunctions.call($0, $1, $2) }, nil, nil,
+                { if let recent = $0 { Unmanaged<FunctionBinding.RecentTarget>.fromOpaque(recent).release() } }),
             sqlite3_create_window_function(
-                connection.handle, "patina_aggregate", -1, flags, nil, { HostedFunctions.step($0, $1, $2) },
+                connection.handle, "patina_aggregate", -1, flags, recent, { HostedFunctions.step($0, $1, $2) },
                 { HostedFunctions.value($0, isFinal: true) }, { HostedFunctions.value($0, isFinal: false) },
                 { call, _, _ in HostedFunctions.frame(of: call)?.removeFirst() }, nil),
             sqlite3_create_collation_v2(
@@ -26,12 +29,39 @@ package enum HostedFunctions {
         try VirtualTableModule.add(HostedRowsTable(), to: connection.handle)
     }
 
+    private static let shortcutArguments = 8
+    private static let shortcutTextBytes: Int32 = 4 << 10
+
     private typealias Arguments = UnsafeMutablePointer<OpaquePointer?>?
 
     /// The host and the function's number, which are the first two arguments.
-    private static func function(_ count: Int32, _ arguments: Arguments) throws(StoreError) -> (FunctionBinding.Target, Int) {
+    private static func function(_ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments) throws(StoreError)
+        -> (FunctionBinding.Target, Int)
+    {
         guard count >= 2, let arguments else { return (try FunctionBinding.target(of: -1), 0) }
-        return (try FunctionBinding.target(of: sqlite3_value_int64(arguments[0])), Int(sqlite3_value_int64(arguments[1])))
+        let recent = Unmanaged<FunctionBinding.RecentTarget>.fromOpaque(sqlite3_user_data(call)).takeUnretainedValue()
+        return (try recent.target(of: sqlite3_value_int64(arguments[0])), Int(sqlite3_value_int64(arguments[1])))
+    }
+
+    /// A call with a blob, or with a text whose copy has to be charged to the statement, takes no shortcut.
+    private static func shortcut(_ host: any FunctionHost, _ function: Int, _ count: Int32, _ arguments: Arguments) -> Value? {
+        let count = Int(count) - 2
+        guard count <= shortcutArguments, let arguments else { return nil }
+        return withUnsafeTemporaryAllocation(of: Cell.self, capacity: shortcutArguments) { cells -> Value? in
+            for index in 0..<count {
+                let argument = arguments[index + 2]
+                switch sqlite3_value_type(argument) {
+                case SQLITE_NULL: cells[index] = .null
+                case SQLITE_INTEGER: cells[index] = .integer(sqlite3_value_int64(argument))
+                case SQLITE_FLOAT: cells[index] = .real(sqlite3_value_double(argument))
+                case SQLITE_TEXT where sqlite3_value_bytes(argument) <= shortcutTextBytes:
+                    guard let text = sqlite3_value_text(argument) else { return nil }
+                    cells[index] = .text(UnsafeRawBufferPointer(start: text, count: Int(sqlite3_value_bytes(argument))))
+                default: return nil
+                }
+            }
+            return host.shortcut(function, UnsafeBufferPointer(rebasing: cells[..<count]))
+        }
     }
 
     private static func values(_ count: Int32, _ arguments: Arguments, _ memory: inout QueryMemory.Lease) throws(StoreError) -> [Value] {
@@ -51,7 +81,8 @@ package enum HostedFunctions {
 
     private static func call(_ call: OpaquePointer?, _ count: Int32, _ arguments: Arguments) {
         reporting(to: call) { () throws(StoreError) in
-            let (target, number) = try function(count, arguments)
+            let (target, number) = try function(call, count, arguments)
+            if let result = shortcut(target.host, number, count, arguments) { return result.giveResult(to: call) }
             var memory = QueryMemory.Lease()
             let values = try values(count, arguments, &memory)
             try target.recordingFailure { try target.host.call(number, values) }.giveResult(to: call)
@@ -144,7 +175,7 @@ package enum HostedFunctions {
         guard let slot = slot(of: call, creates: true) else { return sqlite3_result_error_nomem(call) }
         reporting(to: call) { () throws(StoreError) in
             if slot.pointee == nil {
-                let (target, number) = try function(count, arguments)
+                let (target, number) = try function(call, count, arguments)
                 slot.pointee = Unmanaged.passRetained(try Frame(target, number)).toOpaque()
             }
             var memory = QueryMemory.Lease()

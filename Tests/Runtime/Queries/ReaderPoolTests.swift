@@ -68,6 +68,41 @@ private final class LazySink: RowSink {
         await runtime.shutdown()
     }
 
+    @Test("reader pool: callers start and resume their queries on their own threads, up to the limit on connections")
+    func callersThreads() async throws {
+        let directory = try TemporaryDirectory()
+        let store = try Store(.file(directory.file("a.db")), options: StoreOptions())
+        defer { store.close() }
+        var bounds = ReaderLimits()
+        bounds.connections = 22
+        let pool = ReaderPool(source: try store.readers(), bounds: bounds, watchdog: Watchdog(), fatal: OneShot(), logger: .silent)
+        var queries: [RunningQuery] = []
+        for _ in 0..<20 {
+            let sink = LazySink()
+            pool.queryOnThisThread(.endlessRows, by: nil, into: sink) { queries.append($0) }
+            sink.takeMore()
+            #expect(sink.flushCount == 2)
+        }
+        #expect(pool.state.withLock { $0.threads.isEmpty })
+        let late = LazySink()
+        pool.queryOnThisThread(.endlessRows, by: nil, into: late) { _ in }
+        #expect(late.flushCount == 0)
+        pool.cancel(queries[0])
+        _ = await late.began.wait()
+        #expect(await pool.close(atMost: .seconds(60)))
+    }
+
+    @Test("reader pool: idle threads beyond the usual number exit")
+    func spareThreads() async throws {
+        let directory = try TemporaryDirectory()
+        let runtime = try await start(directory)
+        let pool = runtime.readers
+        pool.state.withLock { state in for _ in 0..<pool.usualThreads + 8 { pool.startReading(&state) } }
+        try await eventually("the spare threads have exited") { pool.state.withLock { $0.threads.count <= pool.usualThreads } }
+        #expect(try await runtime.count() == 0)
+        await runtime.shutdown()
+    }
+
     @Test("reader pool: a query that rests goes on when its client wants more, and only then")
     func resting() async throws {
         let directory = try TemporaryDirectory()

@@ -3,21 +3,21 @@ import PatinaPostgresTypes
 import PatinaPostgresWire
 
 /// Converts values between their working forms and the client's formats and encoding. Nil stands for NULL.
-extension PostgresSession {
-    func decode(_ field: [UInt8]?, as type: PostgresType, isBinary: Bool) throws -> Value {
+extension FunctionContext {
+    func decode(_ field: [UInt8]?, as type: PostgresType, isBinary: Bool, isLatin1: Bool) throws -> Value {
         guard var bytes = field else { return .null }
-        if output.isLatin1, try !isBinary || isText(binary: type) { bytes = Latin1.decode(bytes) }
-        if isBinary { return try FunctionMeter.scope(context) { try type.parse(binary: bytes, context) } }
+        if isLatin1, try !isBinary || isText(binary: type) { bytes = Latin1.decode(bytes) }
+        if isBinary { return try FunctionMeter.scope(self) { try type.parse(binary: bytes, self) } }
         guard bytes.allSatisfy({ $0 != 0 && $0 < 0x80 }) || (!bytes.contains(0) && String(validating: bytes, as: UTF8.self) != nil) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")
         }
-        return try FunctionMeter.scope(context) { try type.parse(text: bytes, context) }
+        return try FunctionMeter.scope(self) { try type.parse(text: bytes, self) }
     }
 
     func encode(_ value: Value, as type: PostgresType, isBinary: Bool, isLatin1: Bool) throws -> [UInt8]? {
         if case .null = value { return nil }
-        let bytes = try FunctionMeter.scope(context, isInterruptible: false) {
-            isBinary ? try type.binary(value, context) : try type.text(value, context)
+        let bytes = try FunctionMeter.scope(self, isInterruptible: false) {
+            isBinary ? try type.binary(value, self) : try type.text(value, self)
         }
         return try isLatin1 && (!isBinary || isText(binary: type)) ? Latin1.encode(bytes) : bytes
     }

@@ -120,6 +120,7 @@ def compare_with_postgres(workspace: Workspace, cases: list[Case], rows: int, se
         setup += [USERS, *(MORE_USERS.format(first=done + 1, last=min(done + BATCH, rows)) for done in range(0, rows, BATCH))]
     with reference_server(is_durable=True) as reference:
         agent = Server(workspace, "agent", shared=True).start()
+        assert agent.process
         servers = [(agent.port, agent.process.pid), (reference, None)]
         for port, _ in servers:
             for sql in [*setup, "VACUUM ANALYZE"]:

@@ -163,6 +163,7 @@ test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and t
 
 test-postgres-random: deps release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
 	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) $(OPTIONS)
+	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) --indexed --count 10000 $(OPTIONS)
 
 test-postgres-histories: deps release ## Compare 2,000 random histories of DDL, writes and transactions with Debian's PostgreSQL (OPTIONS="--help")
 	python3 scripts/e2e/postgres_histories.py --patina $(RELEASE) $(OPTIONS)

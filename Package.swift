@@ -148,7 +148,7 @@ let package = Package(
         .target(
             name: "PatinaPostgresSQL",
             dependencies: ["PatinaCore", "PatinaJSON", "PatinaSQLite", "PatinaSchema", "PatinaPostgresTypes", "CPgQuery"],
-            path: "Sources/PostgresSQL", swiftSettings: strict),
+            path: "Sources/PostgresSQL", exclude: ["indexes.md"], swiftSettings: strict),
         .target(
             name: "PatinaPostgresCatalog",
             dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaHost", "PatinaPostgresTypes", "PatinaPostgresSQL"],
@@ -252,7 +252,7 @@ let package = Package(
         .testTarget(name: "HCLTests", dependencies: ["PatinaHCL", "PatinaJSON"], path: "Tests/HCL", swiftSettings: strict),
         .testTarget(
             name: "PostgresSQLTests",
-            dependencies: ["PatinaCore", "PatinaSQLite", "PatinaStore", "PatinaPostgresTypes", "PatinaPostgresSQL"],
+            dependencies: ["PatinaCore", "PatinaSQLite", "PatinaSchema", "PatinaStore", "PatinaPostgresTypes", "PatinaPostgresSQL"],
             path: "Tests/PostgresSQL", exclude: ["Vectors"], swiftSettings: strict),
         .testTarget(
             name: "PostgresTypesTests", dependencies: ["PatinaCore", "PatinaPostgresTypes"], path: "Tests/PostgresTypes",

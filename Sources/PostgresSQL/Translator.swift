@@ -17,12 +17,17 @@ package struct Translator {
         ["SelectStmt", "InsertStmt", "UpdateStmt", "DeleteStmt", "TruncateStmt"].contains(statement.kind)
     }
 
-    /// - Parameter parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
-    package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
+    /// - Parameters:
+    ///   - parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
+    ///   - refuted: What the statement must not assume. With nil it assumes nothing, and so never throws a `PlanAssumption`.
+    package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil, refuted: [PlanAssumption]? = nil) throws
+        -> TranslatedStatement
+    {
         let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
         let translation = Translation(scope: scope, context: context, parameterTypes: declared)
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
         translation.emitter.allowsSubqueries = true
+        translation.assumptions.refuted = refuted
         let writes = WriteStages(translation)
         translation.commonWrites = writes
         let parts = try parts(of: statement, translation)
@@ -32,9 +37,13 @@ package struct Translator {
         if let index = types.firstIndex(of: .unknown) {
             throw failure("42P18", "could not determine data type of parameter $\(index + 1)")
         }
+        let test = translation.assumptions.test(translation.emitter)
         var shared = try translation.catalogTables()
         // Every stage mentions the last parameter, so that all of them bind the same values.
-        if !stages.isEmpty { shared.append("\(translation.plans.newAlias()) AS (SELECT ?\(translation.emitter.bindCount))") }
+        let isWrite = parts.command != .select || !stages.isEmpty
+        if !stages.isEmpty || isWrite && test != nil {
+            shared.append("\(translation.plans.newAlias()) AS (SELECT ?\(translation.emitter.bindCount))")
+        }
         let texts = (stages + [parts]).map { PlanEmitter.withClause(shared + $0.commonTables) + $0.body }
         try translation.emitter.checkSize()
         let sql = texts[stages.count]
@@ -43,7 +52,10 @@ package struct Translator {
             TranslatedStatement.Column(
                 name: $0.name, type: $0.term.type, tableOID: $0.origin?.tableOID ?? 0, number: $0.origin?.number ?? 0)
         }
+        result.assumptionTest = test.map { "SELECT ?\(result.bindCount) WHERE \($0)" }
         result.preceding = texts.dropLast()
+        if isWrite, let test = result.assumptionTest { result.preceding.insert(test, at: 0) }
+        result.needsLiterals = translation.needsLiterals
         result.locksRows = translation.locksRows
         result.tables = translation.tables.withoutRepeats
         result.readsCatalog = !translation.catalogUses.isEmpty
@@ -95,6 +107,7 @@ package struct Translator {
         var plan = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(statement)
         let commonTables = plan.commonTables
         plan.commonTables = []
+        if !translation.keepsState, let test = translation.assumptions.test(translation.emitter) { plan.evaluateFirst(test) }
         return StatementParts(command: .select, commonTables: commonTables, body: translation.plans.sql(plan), outputs: plan.outputs)
     }
 

@@ -185,6 +185,7 @@ public final class Store: TransactionOwner {
             renumberedTables = try RowRenumbering(clocks: clocks).run(self, context)
             try SchemaEditor(replica).restoreGuards(self)
             try derived.open(self)
+            notes += try SpellingIndexRepair(replica).run(self)
             try openPauses()
             replica.noticeSchemaRecords()
             try openWriteLog()

@@ -8,15 +8,17 @@ import argparse
 import collections
 import contextlib
 import dataclasses
+import functools
 import os
 import pathlib
 import signal
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from postgres_frames import Connection, Message
+from postgres_searches import SearchGenerator, respell
 from postgres_server import Server
 from postgres_statements import Generator, Statement
 from support import Workspace, check, check_equal, free_ports, nightly, wait_until
@@ -197,23 +199,28 @@ class Report:
         return "\n".join([*self.differences[:100], *refusals, f"{self.verdicts.total()} statements: {counts}"])
 
 
-def compare(reference: Session, patina: Session, seed: int, numbers: range, sabotage: str | None = None) -> Report:
-    """`sabotage` is a statement that only the agent runs, after the tables have been filled."""
+def compare(
+    reference: Session, patina: Session, seed: int, numbers: range, sabotage: str | None = None, generator: type[Generator] = Generator,
+    after_filling: Callable[[int], None] | None = None,
+) -> Report:
+    """`sabotage` is a statement that only the agent runs, after the tables have been filled. `after_filling` gets the batch's number."""
     report = Report()
     for number in numbers:
         if number == numbers.start or number % BATCH == 0:
             for session in (reference, patina):
                 session.use_zone("UTC")
-                session.execute("; ".join(Generator(f"rows {seed} {number // BATCH}").rows()))
+                session.execute("; ".join(generator(f"rows {seed} {number // BATCH}").rows()))
+            if after_filling:
+                after_filling(number // BATCH)
             if sabotage:
                 patina.execute(sabotage)
-        statement = Generator(f"{seed} {number}").statement()
+        statement = generator(f"{seed} {number}").statement()
         try:
             expected, found = reference.run(statement), patina.run(statement)
         except OSError as error:
             raise ConnectionError(f"statement {number} got no response: {statement}") from error
         result = verdict(statement, expected, found)
-        if result == "different":
+        if result == "different" and generator is Generator:
             result = EXAMINED.get((seed, number), result)
         report.verdicts[result] += 1
         if result == "refused":
@@ -224,21 +231,33 @@ def compare(reference: Session, patina: Session, seed: int, numbers: range, sabo
 
 
 @contextlib.contextmanager
-def sessions(workspace: Workspace) -> Iterator[tuple[Session, Session]]:
+def sessions(agent: Server, generator: type[Generator] = Generator) -> Iterator[tuple[Session, Session]]:
     """Sessions of PostgreSQL and of an agent, with the same empty tables."""
-    agent = Server(workspace, "ash", shared=True).start()
     with reference_server() as port:
         pair = Session(port), Session(agent.port)
         for session in pair:
-            for sql in Generator("").tables():
+            for sql in generator("").tables():
                 session.execute(sql)
         yield pair
+
+
+def compare_on_new_agent(workspace: Workspace, seed: int, numbers: range, is_indexed: bool) -> Report:
+    agent, generator = Server(workspace, "ash", shared=True).start(), SearchGenerator if is_indexed else Generator
+    with sessions(agent, generator) as (reference, patina):
+        after_filling = functools.partial(respell, agent, seed) if is_indexed else None
+        return compare(reference, patina, seed, numbers, generator=generator, after_filling=after_filling)
+
+
+def test_random_searches(workspace: Workspace) -> None:
+    """Random statements on indexed tables get PostgreSQL's results, also after the HTTP API has stored other spellings."""
+    report = compare_on_new_agent(workspace, 1, range(400), is_indexed=True)
+    check(report.passes and report.verdicts["same result"] > 350, str(report))
 
 
 @nightly
 def test_random_statements(workspace: Workspace) -> None:
     """Random statements get PostgreSQL's results, and the comparison notices a wrong value, type or error."""
-    with sessions(workspace) as (reference, patina):
+    with sessions(Server(workspace, "ash", shared=True).start()) as (reference, patina):
         report = compare(reference, patina, 1, range(400))
         check(report.passes and report.verdicts["same result"] > 250, str(report))
         check(not compare(reference, patina, 1, range(30), sabotage="UPDATE one SET i4 = 42").passes, "changed rows went unnoticed")
@@ -254,9 +273,11 @@ def main() -> int:
     parser.add_argument("--first", type=int, default=0, help="the number of the first statement")
     parser.add_argument("--count", type=int, default=50_000)
     parser.add_argument("--documented", action="store_true", help="also print the differences that have a documented cause")
+    parser.add_argument("--indexed", action="store_true", help="search indexed tables, some with other spellings written over HTTP")
     arguments = parser.parse_args()
-    with contextlib.closing(Workspace(arguments.patina)) as workspace, sessions(workspace) as (reference, patina):
-        report = compare(reference, patina, arguments.seed, range(arguments.first, arguments.first + arguments.count))
+    with contextlib.closing(Workspace(arguments.patina)) as workspace:
+        numbers = range(arguments.first, arguments.first + arguments.count)
+        report = compare_on_new_agent(workspace, arguments.seed, numbers, arguments.indexed)
     print(*(report.documented if arguments.documented else []), report, sep="\n")
     return 0 if report.passes else 1
 

@@ -35,21 +35,22 @@ extension PostgresSession {
             if plan.writes { return try write(statement, plan, formats: formats) }
             shared.statistics.reads.add(1, ordering: .relaxed)
             let rows = try read(statement, plan)
+            if let assumption = rows.immediateFailure as? PlanAssumption { throw assumption }
             rows.convert = conversion(from: plan.storedTypes)
             return StatementOutcome(tag: plan.tag, rows: rows)
         }
     }
 
-    /// Calls `body` again with a new plan if it throws `StoreError.outdatedPlan`.
+    /// Calls `body` again with a new plan if it throws `StoreError.outdatedPlan` or a `PlanAssumption`.
     func withCurrentPlan<Result>(_ first: StatementPlan, _ body: (StatementPlan) throws -> Result) throws -> Result {
         var plan = first
         for attempt in 2...PostgresLimits.planningAttempts {
-            do { return try body(plan) } catch let error as StoreError where error == .outdatedPlan {
+            do { return try plan.withFallbacks(replan, body) } catch let error as StoreError where error == .outdatedPlan {
                 if plan.writes, attempt == PostgresLimits.planningAttempts { try takeWriter() }
                 plan = try replan(plan)
             }
         }
-        return try body(plan)
+        return try plan.withFallbacks(replan, body)
     }
 
     private func conversion(from types: [StoredType?]?) -> (([Value]) throws -> [Value])? {

@@ -3,6 +3,7 @@ import PatinaIO
 import PatinaJSON
 import PatinaPostgresSQL
 import PatinaPostgresTypes
+import PatinaStore
 
 /// EXPLAIN, which shows SQLite's plan for the translated query. It has no costs, and ANALYZE measures only the whole query.
 extension PostgresSession {
@@ -14,7 +15,7 @@ extension PostgresSession {
         let format = try explainOption("format", of: node) ?? "text"
         guard format == "text" || format == "json" else { throw PostgresError.unsupported("EXPLAIN with the format \(format)") }
         guard let plan = portal.plan, !plan.writes else { throw PostgresError.unsupported("EXPLAIN of a statement that writes") }
-        let steps = try steps(of: plan, portal.parameters)
+        let steps = try plan.withFallbacks(replan) { try self.steps(of: $0, portal.parameters) }
         var measurement: ExplainOutput.Measurement?
         if try explainOption("analyze", of: node).flatMap(SessionVariable.boolean) == true {
             let start = Instant.now
@@ -36,6 +37,7 @@ extension PostgresSession {
 
     private func steps(of plan: StatementPlan, _ parameters: [Value]) throws -> [ExplainOutput.Step] {
         var statement = try plan.statement(parameters)
+        if let test = plan.assumptionTest { _ = try stream(Statement(test, statement.parameters), binding: plan.binding, in: nil).next() }
         statement.sql = "EXPLAIN QUERY PLAN " + statement.sql
         let rows = stream(statement, binding: plan.binding, in: nil)
         var (steps, depths) = ([ExplainOutput.Step](), [Value: Int]())
@@ -45,13 +47,29 @@ extension PostgresSession {
             depths[row[0]] = depth
             steps.append((depth, String(decoding: try row[3].asBytes(), as: UTF8.self)))
         }
-        return steps
+        return ExplainOutput.essential(steps) + plan.refuted.compactMap(ExplainOutput.note)
     }
 }
 
 private enum ExplainOutput {
     typealias Step = (depth: Int, text: String)
     typealias Measurement = (rows: Int, milliseconds: Double)
+
+    /// Leaves out the subqueries that only compute a constant or test an assumption.
+    static func essential(_ steps: [Step]) -> [Step] {
+        var kept: [Step] = []
+        for (place, step) in steps.enumerated() {
+            let isAuxiliary = step.text == "SCAN CONSTANT ROW" || step.text.containsBytes(of: CanonicalSpelling.indexPrefix)
+            let isLast = place + 1 == steps.count || steps[place + 1].depth < step.depth
+            if isAuxiliary, isLast, kept.last?.text.hasPrefix("SCALAR SUBQUERY") == true { kept.removeLast() } else { kept.append(step) }
+        }
+        return kept
+    }
+
+    static func note(on refuted: PlanAssumption) -> Step? {
+        guard case .canonical(let table, let column) = refuted else { return nil }
+        return (0, "Note: \(table).\(column) has values that are not in the canonical spelling, which limits the use of its indexes")
+    }
 
     /// The steps become the nested `Plans` of one root.
     static func json(_ steps: [Step], _ measurement: Measurement?) -> [UInt8] {

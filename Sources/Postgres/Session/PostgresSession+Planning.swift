@@ -81,16 +81,17 @@ extension PostgresSession {
         currentScope()
         let revision = scopeRevision
         if let plan = statement.plan, plan.revision == revision, plan.settingsEpoch == planner.settingsEpoch { return plan }
+        let (types, refuted) = (statement.declaredTypes, statement.refuted)
         switch statement.body {
-        case .query(let node): statement.plan = try translate(node, parameterTypes: statement.declaredTypes)
+        case .query(let node): statement.plan = try translate(node, parameterTypes: types, refuted: refuted)
         case .text(let text):
             let charge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
             try charge.set(ParseTree.estimatedBytes(of: text), for: "a statement")
             defer { charge.release() }
             guard let node = try ParseTree(text).statements.first?.node else { return nil }
             let query = node.kind == "PrepareStmt" ? try node.child("query") : node
-            statement.plan = try translate(query, parameterTypes: statement.declaredTypes)
-        case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: statement.declaredTypes)
+            statement.plan = try translate(query, parameterTypes: types, refuted: refuted)
+        case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: types, refuted: refuted)
         case .sqlite(let text):
             do { statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision) } catch {
                 let isRejected =
@@ -110,10 +111,10 @@ extension PostgresSession {
     }
 
     /// Plans a statement again for the current schema. Its parameters keep the types to which their values were converted.
-    func replan(_ old: StatementPlan) throws -> StatementPlan {
-        guard let new = try plan(for: ClientStatement(old.source, declaredTypes: old.parameterTypes)),
-            new.parameterTypes == old.parameterTypes
-        else { throw StoreError.outdatedPlan }
+    func replan(_ old: StatementPlan, refuted: [PlanAssumption] = []) throws -> StatementPlan {
+        let statement = ClientStatement(old.source, declaredTypes: old.parameterTypes)
+        statement.refuted = refuted
+        guard let new = try plan(for: statement), new.parameterTypes == old.parameterTypes else { throw StoreError.outdatedPlan }
         if let error = new.planningError { throw error }
         // Bind has fixed the portal's columns, so it leaves out those that `*` has gained since.
         if requestEnd == .ifSyncFollows, new.storedTypes == nil, let described = old.columns, let columns = new.columns {
@@ -125,12 +126,12 @@ extension PostgresSession {
         return new
     }
 
-    func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> StatementPlan {
+    func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil, refuted: [PlanAssumption] = []) throws -> StatementPlan {
         guard Translator.handles(node) else { throw node.unsupported("this kind of statement here") }
         let scope = currentScope()
-        let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes)
+        let translated = try Translator(scope: scope, context: context).translate(node, parameterTypes: parameterTypes, refuted: refuted)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
-        (plan.migrations, plan.source) = (scopeMigrations, .query(node))
+        (plan.migrations, plan.source, plan.refuted) = (scopeMigrations, .query(node), refuted)
         if translated.constantGrowth > PostgresLimits.cachedTextBytes {
             plan.constantCharge = SessionCharge(shared.memory)
             try plan.constantCharge?.set(translated.constantGrowth, for: "the constants of a statement")

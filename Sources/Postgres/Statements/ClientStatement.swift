@@ -26,6 +26,8 @@ final class ClientStatement {
     /// The types that the client declared, with `unknown` for those to infer. Nil if the statement cannot have parameters.
     let declaredTypes: [PostgresType]?
     var plan: StatementPlan?
+    /// What its plan must not assume.
+    var refuted: [PlanAssumption] = []
 
     init(_ body: Body, declaredTypes: [PostgresType]? = nil) { (self.body, self.declaredTypes) = (body, declaredTypes) }
 
@@ -95,6 +97,11 @@ final class StatementPlan {
     var constantCharge: SessionCharge?
     /// The tables whose identity columns TRUNCATE restarts.
     var restartedTables: [String] = []
+    var assumptionTest: String?
+    /// The assumptions that this plan does without.
+    var refuted: [PlanAssumption] = []
+    /// The plan that ran when one of this plan's assumptions was last false.
+    var fallback: StatementPlan?
 
     init(sql: String, tag: CommandTag, revision: UInt64, settingsEpoch: Int) {
         (self.sql, self.tag, self.revision, self.settingsEpoch) = (sql, tag, revision, settingsEpoch)
@@ -115,9 +122,25 @@ final class StatementPlan {
         (writes, locksRows, usesTables) = (translated.writes, translated.locksRows, !translated.tables.isEmpty)
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
+        assumptionTest = translated.assumptionTest
         if translated.restartsIdentity { restartedTables = translated.tables }
         (tables, isVolatile) = (translated.tables.map(folded), !translated.volatileFunctions.isEmpty)
         if !translated.functions.isEmpty { binding = FunctionBinding(StatementFunctions(translated.functions, context)) }
+    }
+
+    /// Calls `body` with this plan, and again with a more general one for each `PlanAssumption` that it throws.
+    func withFallbacks<Result>(
+        _ replan: (StatementPlan, [PlanAssumption]) throws -> StatementPlan, _ body: (StatementPlan) throws -> Result
+    ) throws -> Result {
+        var plan = self
+        while true {
+            do { return try body(plan) } catch let assumption as PlanAssumption {
+                let refuted = plan.refuted + [assumption]
+                let next = try plan.fallback.flatMap { $0.refuted == refuted ? $0 : nil } ?? replan(plan, refuted)
+                if next.revision == plan.revision, next.settingsEpoch == plan.settingsEpoch { plan.fallback = next }
+                plan = next
+            }
+        }
     }
 
     /// Roughly the memory that the plan occupies.

@@ -99,6 +99,9 @@ final class ResultRows {
     /// Whether a read connection is in use for further rows.
     var isStreaming: Bool { query != nil }
 
+    /// The error of a query that has returned no rows.
+    var immediateFailure: (any Error)? { rows.isEmpty ? failure : nil }
+
     func next() throws -> [Value]? {
         if let generator { return try generator() }
         while position == rows.count {

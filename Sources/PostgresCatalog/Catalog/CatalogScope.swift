@@ -74,9 +74,8 @@ package final class CatalogScope: RelationScope, Sendable {
         }
         var relation = Relation(oid: table.oid, schema: "public", name: table.name, source: .table, columns: table.columns.map(Self.column))
         relation.writeRefusal = { table.writeRefusal }
-        for (place, column) in relation.columns.enumerated() {
+        for place in relation.columns.indices {
             relation.columns[place].readRefusal = table.readRefusal(of: table.columns[place].declared)
-            relation.columns[place].isIndexed = table.indexes.contains { $0.terms.contains { $0.column == column.number } }
         }
         for index in table.indexes where index.isUnique {
             guard index.predicate == nil, index.terms.allSatisfy({ $0.column > 0 }) else {
@@ -86,7 +85,7 @@ package final class CatalogScope: RelationScope, Sendable {
             let (names, isPhysical) = (table.names(of: index.terms.map(\.column)), index.isPrimary && !table.declared.hasHiddenKey)
             relation.keys.append(Relation.Key(name: index.name, columns: names, isPrimary: index.isPrimary, isPhysical: isPhysical))
         }
-        relation.indexedExpressions = table.indexedExpressions
+        table.describeIndexes(in: &relation)
         if let key = table.primaryKey, key.isTableKey, table.declared.keyConflictAction == nil, session.mayRead(table.name) {
             let columns = table.names(of: key.columns)
             relation.duplicateKeyError = { [name = table.name, constraint = key.name] values, context in

@@ -55,15 +55,3 @@ struct StoredExpressionWriter {
         return ([quotedText(definition)] + inputs.map { quoted($0.name) }).joined(separator: ", ")
     }
 }
-
-extension CatalogTable {
-    /// The terms of complete indexes that `StoredExpressionWriter` has written as calls.
-    var indexedExpressions: [Relation.IndexedExpression] {
-        declared.indexes.filter { $0.predicate == nil }.flatMap(\.terms).compactMap { term in
-            guard term.expression.usesExpressionFunctions, case .text(let text)? = term.expression.parts.first,
-                let literal = SQLScanner.tokens(of: Array(text.utf8)).first(where: { $0.kind == .string })
-            else { return nil }
-            return (SQLScanner(Array(text.utf8)).name(of: literal), term.expression.columns.compactMap { column(id: $0)?.number })
-        }
-    }
-}

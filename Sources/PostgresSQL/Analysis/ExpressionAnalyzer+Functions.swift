@@ -102,9 +102,12 @@ extension ExpressionAnalyzer {
         if let native = function.function.native, native == "count" {
             sql = arguments.isEmpty ? "count(*)" : isDistinct ? "count(DISTINCT \(keys))" : "count(\(arguments.map(\.unchecked)))"
         } else if let native = function.function.native, arguments.count == 1, arguments[0].type.ordering != .key {
-            sql = "\(native)(\(try arguments[0].key()))"
+            // A sort key cannot be turned back into its value.
+            let isReversible = arguments[0].column != nil || arguments[0].type.ordering == .native
+            let key = isReversible ? translation.indexKey(for: arguments[0], isOrdered: true) : nil
+            sql = "\(native)(\(try key?.term ?? arguments[0].key()))"
             // SQLite reads such a column without a check, so that it can use an index. The result has to be checked instead.
-            if let stored = arguments[0].column?.stored, stored.isStoredAsIs { load = FunctionLibrary.load(stored) }
+            if let stored = arguments[0].column?.stored, stored.isStoredAsIs || key != nil { load = FunctionLibrary.load(stored) }
         } else {
             let sorts = order.map { AggregateOrder(type: $0.term.type, isDescending: $0.isDescending, nullsFirst: $0.nullsFirst) }
             let hosted = isDistinct || !order.isEmpty ? FunctionLibrary.ordered(function, isDistinct: isDistinct, by: sorts) : function

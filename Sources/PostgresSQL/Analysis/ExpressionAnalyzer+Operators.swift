@@ -79,7 +79,8 @@ extension ExpressionAnalyzer {
         guard TermEmitter.comparisons.contains(name), tests.allSatisfy({ $0.nativeOperator == name }) else {
             throw PostgresError.unsupported("the row comparison \(name) for these types", position: position)
         }
-        let sides = try [0, 1].map { side in try tests.map { try $0.arguments[side].key() } }
+        let operands = try tests.map { try (selectsRows ? translation.indexedOperands(of: $0) : nil) ?? $0.arguments.map { try $0.key() } }
+        let sides = [0, 1].map { side in operands.map { $0[side] } }
         return Term(sql: "((\(sides[0])) \(name) (\(sides[1])))")
     }
 
@@ -119,6 +120,7 @@ extension ExpressionAnalyzer {
         }
         let tests = try items.map { try compare("=", refreshed(left), $0, at: node.position) }
         if tests.count > 1, let shared = Self.sharedOperand(of: tests) {
+            if let search = indexedMembership(of: shared, tests) { return search }
             return Term(sql: "(\(try shared.key()) IN (\(try tests.map { try $0.arguments[1].key() })))")
         }
         guard tests.count == 1 || !left.traits.contains(.volatile) else { throw node.unsupported("IN on a volatile value of this type") }
@@ -145,11 +147,14 @@ extension ExpressionAnalyzer {
             return try quantified(name, value.asLabel, values.with(type: .textArray), isAll: isAll, isFilter: isFilter, at: position)
         }
         // IN can use an index. It gives false where ANY gives NULL for a NULL array, which makes no difference in a filter.
-        if isFilter, comparison.function.native == "=", value.column != nil, values.depths == nil, values.traits.isEmpty {
+        if isFilter, comparison.function.native == "=", values.depths == nil, values.traits.isEmpty,
+            case let key = lookupKey(for: value), key != nil || value.column != nil
+        {
             let unnest = try translation.library.resolve(function: "unnest", [values.type])
             let item = Term(.column(ColumnReference(sql: "c0", depth: level.depth)), type: elementType)
             let source = try emitter.rows(of: [(unnest, [values])], at: position)
-            return Term(sql: "(\(try value.key()) IN (SELECT \(emitter.key(item)) FROM \(source)))")
+            let (searched, listed) = (try key?.term ?? value.key(), key?.comparand(item, translation) ?? item)
+            return Term(sql: "(\(searched) IN (SELECT \(emitter.key(listed)) FROM \(source)))")
         }
         var function = FunctionLibrary.quantified(comparison, isAll: isAll)
         (function.function.name, function.function.native) = (TermEmitter.quantifiedName(name, isAll: isAll), nil)

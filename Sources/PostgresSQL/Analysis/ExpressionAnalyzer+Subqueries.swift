@@ -10,6 +10,7 @@ extension ExpressionAnalyzer {
             throw failure("0A000", "cannot use subquery in \(clause)", at: node.position)
         }
         let inner = QueryLevel(parent: level)
+        inner.isExistenceTest = node.string("subLinkType") == "EXISTS_SUBLINK"
         let volatileCalls = translation.volatileUses
         var plan = try QueryAnalyzer(translation: translation, level: inner).typedPlan(node.child("subselect"))
         let traits: Term.Traits = translation.volatileUses > volatileCalls ? .volatile : []
@@ -47,10 +48,14 @@ extension ExpressionAnalyzer {
             }
             let tests = try zip(operands, plan.outputs).map { try apply(name, $0, $1.term, at: node.position) }
             if name == (isAll ? "<>" : "="), !tests.isEmpty, tests.allSatisfy({ $0.nativeOperator == name }) {
+                let indexed = tests.map { isAll ? nil : lookupKey(for: $0.arguments[0]) }
                 try translation.plans.project(&plan) { outputs in
-                    try zip(outputs, tests).map { try translation.convert($0.asLabel, to: $1.arguments[1].type).key() }
+                    try outputs.indices.map { place in
+                        let value = try translation.convert(outputs[place].asLabel, to: tests[place].arguments[1].type)
+                        return try (indexed[place]?.comparand(value, translation) ?? value).key()
+                    }
                 }
-                let keys = try tests.map { try $0.arguments[0].key() }
+                let keys = try zip(indexed, tests).map { try $0?.term ?? $1.arguments[0].key() }
                 return result("((\(keys)) \(isAll ? "NOT IN" : "IN") (\(translation.plans.sql(plan))))", .bool).with(at: left.position)
             }
             guard !left.isRow, !plan.outputs[0].term.type.isArray else { throw node.unsupported("this comparison with a subquery") }

@@ -41,7 +41,6 @@ struct ExpressionAnalyzer {
         case "ParamRef": try parameter(node)
         case "ColumnRef": try column(node).term
         case "TypeCast": try cast(node)
-        case "A_Expr" where isFilter: usingExpressionIndex(try operation(node, isFilter: true))
         case "A_Expr": try operation(node, isFilter: isFilter)
         case "BoolExpr": try connective(node, isFilter: isFilter)
         case "NullTest": try nullTest(node)

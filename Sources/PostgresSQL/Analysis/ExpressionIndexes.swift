@@ -1,6 +1,7 @@
 import PatinaCore
 import PatinaPostgresTypes
 import PatinaSQLite
+import PatinaSchema
 
 extension Translation {
     /// Analyses the text of an `ExpressionDefinition`.
@@ -11,31 +12,83 @@ extension Translation {
         ]
         return try typed(ExpressionAnalyzer(translation: self, level: level, clause: ExpressionAnalyzer.storedClause).term(node))
     }
-}
 
-extension ExpressionAnalyzer {
-    /// Lets SQLite use an index for `expression = value` in WHERE, by repeating the condition with the index's own text.
-    func usingExpressionIndex(_ comparison: Term) -> Term {
-        guard clause == "WHERE", comparison.nativeOperator == "=", !comparison.traits.contains(.volatile),
-            let side = comparison.arguments.firstIndex(where: { $0.depths != nil && $0.column == nil })
-        else { return comparison }
-        let (expression, value) = (comparison.arguments[side], comparison.arguments[1 - side])
-        guard value.depths == nil, value.type.oid == expression.type.oid || value.type.ordering == .native else { return comparison }
+    /// The `Term.indexKey` of an expression, in the text that an index has for it.
+    func indexedExpression(_ term: Term) -> Term? {
+        guard term.column == nil, let (source, inputs) = inputs(of: term) else { return nil }
+        for indexed in source.indexes.flatMap(\.terms) where !indexed.isColumn && Set(indexed.columns) == Set(inputs.keys) {
+            if let text = text(of: term, as: indexed, inputs) { return text }
+        }
+        guard let name = term.functionName, name == "lower" || name == "upper", term.arguments[0].source?.column.spelling == .ascii,
+            assumptions.makeCanonical(source)
+        else { return nil }
+        return Term(sql: "\(name)(\(term.arguments[0].unchecked))", .text)
+    }
+
+    /// A condition in the text that the predicate of a partial index has for it.
+    func indexPredicate(_ condition: Term) -> Term? {
+        guard let (source, inputs) = inputs(of: condition) else { return nil }
+        for predicate in source.indexes.compactMap(\.predicate) where inputs.keys.allSatisfy(predicate.columns.contains) {
+            if let text = text(of: condition, as: predicate, inputs) { return text }
+        }
+        return nil
+    }
+
+    /// The term's columns by their numbers, if all are of one table with an expression index or a partial one.
+    private func inputs(of term: Term) -> (ColumnSource, [Int: Term])? {
+        guard term.depths != nil, term.traits.isSubset(of: .collation), let first = term.first(where: { $0.column != nil })?.source,
+            first.indexes.contains(where: { $0.predicate != nil || !$0.terms.allSatisfy(\.isColumn) }), !term.hasSubquery
+        else { return nil }
+        var inputs: [Int: Term] = [:]
+        for column in term.columns {
+            // For the missing row of an outer join, SQLite 3.40 reads NULL from the index instead of evaluating the expression.
+            guard let source = column.source, source.table === first.table, !source.isOptional else { return nil }
+            inputs[source.column.number] = column.with(type: source.column.type)
+        }
+        return (first, inputs)
+    }
+
+    private func text(of term: Term, as indexed: Relation.Index.Expression, _ inputs: [Int: Term]) -> Term? {
+        guard term.first(where: { $0.isFixed && $0.constant == nil }) == nil else {
+            needsLiterals = true
+            return nil
+        }
+        guard let encoded = indexed.definition else { return plainText(of: term) }
         // A change between these two types keeps the index.
         func family(_ type: PostgresType) -> PostgresType { type.base == .varchar ? .text : type.base }
-        for entry in level.entries where !entry.isOptional {
-            for index in entry.indexedExpressions {
-                let inputs = index.columns.map { entry.columns[$0 - 1].term }
-                let scratch = Translation(scope: translation.scope, context: translation.context, parameterTypes: nil)
-                guard let definition = try? ExpressionDefinition(decoding: index.definition), definition.result == nil,
-                    definition.inputs.map({ family($0.type) }) == inputs.map({ family($0.type) }),
-                    let indexed = try? scratch.term(ParseTree.expression(definition.text), over: inputs), indexed.matches(expression),
-                    indexed.type.ordering == expression.type.ordering
-                else { continue }
-                let call = Term(sql: "\(ExpressionFunctions.total)(\(quotedText(index.definition)), \(inputs.map(\.unchecked)))")
-                return Term.joining([Term(sql: "(\(call) = \(value.indexKey))"), comparison], with: "AND")
-            }
+        let (arguments, scratch) = (
+            indexed.columns.compactMap { inputs[$0] }, Translation(scope: scope, context: context, parameterTypes: nil)
+        )
+        guard let definition = try? ExpressionDefinition(decoding: encoded), definition.result ?? .bool == .bool,
+            definition.inputs.map({ family($0.type) }) == arguments.map({ family($0.type) }),
+            let own = try? scratch.term(ParseTree.expression(definition.text), over: arguments), own.matches(term),
+            own.type.ordering == term.type.ordering
+        else { return nil }
+        return Term(sql: "\(ExpressionFunctions.total)(\(quotedText(encoded)), \(arguments.map(\.storedValue)))", .text)
+    }
+
+    /// The text that CREATE INDEX stores for an expression that is exact in SQLite. SQLite itself compares it with the indexes.
+    private func plainText(of term: Term) -> Term? {
+        guard term.isExactInSQLite, term.type.ordering == .native, term.type != .float4 else { return nil }
+        // The subquery of `= ANY` is already text, and yields working forms.
+        func isSearch(_ part: Term) -> Bool {
+            if case .syntax(let pieces) = part.kind { pieces.contains { $0.containsBytes(of: "SELECT") } } else { false }
         }
-        return comparison
+        guard term.first(where: isSearch) == nil else { return nil }
+        // The columns must remain terms. No SQL text has a NUL, so it can delimit their numbers.
+        var columns: [Term] = []
+        let numbered = term.replacing { part in
+            guard var reference = part.column else { return nil }
+            reference.sql = "\0\(columns.count)\0"
+            columns.append(part.storedValue)
+            return Term(.column(reference), type: part.type)
+        }
+        guard let text = try? StoredExpressionEmitter(position: nil).sql(numbered) else { return nil }
+        var sql: TermTemplate = ""
+        for (place, bytes) in text.utf8.split(separator: 0, omittingEmptySubsequences: false).enumerated() {
+            let piece = String(decoding: bytes, as: UTF8.self)
+            if place % 2 == 1, let number = Int(piece) { sql.appendInterpolation(columns[number]) } else { sql.appendLiteral(piece) }
+        }
+        return Term(sql: sql, .text)
     }
 }

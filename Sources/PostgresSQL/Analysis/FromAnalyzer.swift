@@ -68,7 +68,7 @@ struct FromAnalyzer {
             return Item(sql: "\(table.sqlName) AS \(alias)", entries: [try Self.aliased(entry(name, outputs), node.node("alias"))])
         }
         let relation = try translation.relation(node)
-        var entry = Self.entry(for: relation, qualifier: alias, depth: level.depth)
+        var entry = Self.entry(for: relation, qualifier: alias, depth: level.depth).reading(relation)
         let source: String
         switch relation.source {
         case .table: source = quoted(relation.name)
@@ -144,7 +144,7 @@ struct FromAnalyzer {
         let columns = relation.columns.map { column in
             let reference = ColumnReference(
                 sql: column.hasCollation ? "(\(sql(column.name)) COLLATE BINARY)" : sql(column.name), depth: depth, stored: column.stored,
-                isNotNull: column.isNotNull, isIndexed: column.isIndexed, primaryKey: primaryKey)
+                isNotNull: column.isNotNull, primaryKey: primaryKey)
             var term = Term(.column(reference), type: column.type)
             if let refusal = column.readRefusal {
                 term = Term(calling: BoundFunction("refuse", [column.type], column.type, isStrict: false) { _ in throw refusal }, [term])
@@ -153,7 +153,7 @@ struct FromAnalyzer {
                 name: column.name, term: term,
                 origin: ColumnOrigin(tableOID: relation.oid, number: column.number), isSystem: column.number <= 0)
         }
-        return RangeEntry(name: relation.name, schema: relation.schema, columns: columns, indexedExpressions: relation.indexedExpressions)
+        return RangeEntry(name: relation.name, schema: relation.schema, columns: columns)
     }
 
     private func entry(_ name: String?, _ outputs: [SelectPlan.Output]) -> RangeEntry {
@@ -250,7 +250,7 @@ struct FromAnalyzer {
         // SQLite 3.40 omits a function's arguments when it looks for the unmatched rows of a right join.
         if extendsLeft, let alias = right.functionAlias { right.sql = "(SELECT * FROM \(right.sql) LIMIT -1 OFFSET 0) AS \(alias)" }
 
-        let expressions = ExpressionAnalyzer(translation: translation, level: level, clause: "JOIN conditions")
+        let expressions = ExpressionAnalyzer(translation: translation, level: level, clause: ExpressionAnalyzer.joinClause)
         var conditions = try level.seeing(left.entries + right.entries) {
             try node.node("quals").map { [try expressions.condition($0, of: "JOIN/ON")] } ?? []
         }
@@ -274,7 +274,8 @@ struct FromAnalyzer {
         var entries = left.entries + right.entries
         if let alias = node.node("join_using_alias") { entries.append(RangeEntry(name: alias.string("aliasname"), columns: merged)) }
         for index in entries.indices { entries[index].needsQualifier = true }
-        let condition = conditions.isEmpty ? "" : " ON " + plans.terms.sql(IndexBounds.adding(to: Term.joining(conditions, with: "AND")))
+        let link = conditions.isEmpty ? nil : IndexedFilter(translation: translation).rewrite(join: Term.joining(conditions, with: "AND"))
+        let condition = link.map { " ON " + plans.terms.sql($0) } ?? ""
         return Item(
             sql: "\(left.sql) \(kind) JOIN \(right.isJoin ? try parenthesized(right, node) : right.sql)\(condition)",
             entries: node.has("alias") ? [try Self.aliased(joined, node.node("alias"))] : entries.filter { $0.name != nil } + [joined],

@@ -1,7 +1,7 @@
 import PatinaCore
 import PatinaPostgresTypes
 
-/// Lets SQLite use the index of a column whose stored values are not its working forms.
+/// Lets SQLite use the index of a column that has no `IndexKey`, such as a time that is stored in several spellings.
 ///
 /// Such a column is compared through a hosted function, which hides it from the planner. A filter therefore gets an additional range
 /// of stored values that includes every matching row.
@@ -12,11 +12,11 @@ enum IndexBounds {
 
     static func adding(to filter: Term) -> Term {
         var ranges: [(column: Term, low: Term?, high: Term?)] = []
-        for comparison in conjuncts(of: filter) {
+        for comparison in filter.conjuncts {
             guard let name = comparison.nativeOperator, ["=", "<", "<=", ">", ">="].contains(name) else { continue }
             for side in 0...1 {
                 let (column, value) = (comparison.arguments[side], comparison.arguments[1 - side])
-                guard let reference = column.column, reference.isIndexed, reference.stored?.isStoredAsIs == false,
+                guard let reference = column.column, reference.source?.column.isIndexed == true, reference.stored?.isStoredAsIs == false,
                     value.type.oid == column.type.oid, !value.traits.contains(.volatile)
                 else { continue }
                 let index = ranges.firstIndex { $0.column.matches(column) } ?? ranges.count
@@ -30,16 +30,11 @@ enum IndexBounds {
         return Term.joining(bounds + [filter], with: "AND")
     }
 
-    private static func conjuncts(of term: Term) -> [Term] {
-        guard case .syntax(let pieces) = term.kind, pieces.count > 2, pieces[1] == " AND " else { return [term] }
-        return term.arguments.flatMap(conjuncts)
-    }
-
     private static func test(_ column: Term, _ low: Term, _ high: Term) -> Term? {
         let type = column.type
         if type.oid == PostgresType.bpchar.oid, low === high {
             // The stored value may or may not be padded, and "!" follows the space.
-            return Term(sql: "(\(column.unchecked) >= rtrim(\(low)) AND \(column.unchecked) < rtrim(\(low)) || '!')")
+            return Term(sql: "(\(column.storedValue) >= rtrim(\(low)) AND \(column.storedValue) < rtrim(\(low)) || '!')")
         }
         guard [.date, .timestamp, .timestamptz].contains(type.kind) else { return nil }
         let limits = [false, true].map { isUpper in

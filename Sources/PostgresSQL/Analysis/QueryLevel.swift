@@ -28,9 +28,21 @@ struct RangeEntry {
     var presence: Term?
     /// Whether the item is a subquery or a query of WITH.
     var isQuery = false
-    var indexedExpressions: [Relation.IndexedExpression] = []
 
     var visibleColumns: [Column] { columns.filter { !$0.isSystem } }
+
+    /// The entry of a table whose existing rows the statement reads, so that its indexes apply.
+    func reading(_ relation: Relation) -> RangeEntry {
+        guard case .table = relation.source, relation.schema != "pg_catalog" else { return self }
+        var entry = self
+        let table = ColumnSource.Table(relation)
+        for (place, column) in columns.enumerated() where !relation.columns[place].hasCollation {
+            guard var reference = column.term.column else { continue }
+            reference.source = ColumnSource(table: table, place: place)
+            entry.columns[place].term = Term(.column(reference), type: column.term.type)
+        }
+        return entry
+    }
 
     /// The entry on the side of an outer join that may have no row.
     var optional: RangeEntry {
@@ -40,6 +52,7 @@ struct RangeEntry {
         for (index, column) in columns.enumerated() {
             guard var reference = column.term.column else { continue }
             reference.isNotNull = false
+            reference.source?.isOptional = true
             entry.columns[index].term = Term(.column(reference), type: column.term.type, fields: column.term.fields)
         }
         return entry
@@ -72,6 +85,8 @@ final class QueryLevel {
     var commonTables: [CommonTable] = []
     /// The definitions of the WINDOW clause.
     var windows: [ParseNode] = []
+    /// Whether the query is the operand of EXISTS.
+    var isExistenceTest = false
     /// The columns of enclosing queries that this query or its subqueries use.
     private(set) var outerReferences: [Term] = []
 

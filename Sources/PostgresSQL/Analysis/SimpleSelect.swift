@@ -13,11 +13,12 @@ struct SimpleSelect {
     func plan() throws -> SelectPlan {
         var plan = SelectPlan(depth: level.depth)
         plan.from = try FromAnalyzer(translation: translation, level: level).clause(node.nodes("fromClause"))
+        let hasCorrelatedSource = !level.outerReferences.isEmpty
         level.windows = node.nodes("windowClause")
         // PostgreSQL analyses the clauses in this order, which decides the types of parameters and which error comes first.
         let projection = query.expressions("SELECT", allowing: [.aggregate, .window, .set])
         plan.outputs = try projection.outputs(node.nodes("targetList"))
-        plan.filter = try node.node("whereClause").map { IndexBounds.adding(to: try query.expressions("WHERE").condition($0)) }
+        plan.filter = try node.node("whereClause").map { try query.expressions("WHERE").condition($0) }
         plan.having = try node.node("havingClause").map { try query.expressions("HAVING", allowing: .aggregate).condition($0) }
         for sort in node.nodes("sortClause") {
             let term = try projection.sortTerm(sort) { try key($0, in: &plan, clause: "ORDER BY", projection) }
@@ -37,6 +38,12 @@ struct SimpleSelect {
         try lock(isPlain: !isGrouped && !node.has("distinctClause") && plan.traits.isDisjoint(with: [.window, .set]))
         plan.hasAtMostOneRow = (isGrouped ? plan.groups.isEmpty : plan.from == nil) && !plan.traits.contains(.set)
 
+        let indexed = IndexedSelect(translation: translation)
+        if level.isExistenceTest, !isGrouped, !hasCorrelatedSource, !node.has("limitOffset"), let join = indexed.semiJoin(plan) {
+            return join
+        }
+        plan.filter = plan.filter.map(IndexedFilter(translation: translation).rewrite)
+
         // The keys of DISTINCT ON travel as extra outputs while the plan is rewritten.
         let width = plan.outputs.count
         plan.outputs += distinctKeys.map { SelectPlan.Output(name: "", term: $0) }
@@ -44,6 +51,8 @@ struct SimpleSelect {
         let keys = plan.outputs[width...].map(\.term)
         plan.outputs.removeLast(keys.count)
         if !keys.isEmpty { try keepFirstRows(of: &plan, by: keys) }
+        indexed.useKeys(in: &plan)
+        indexed.separateExtremes(in: &plan, of: node)
         return plan
     }
 

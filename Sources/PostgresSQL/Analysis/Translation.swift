@@ -56,6 +56,8 @@ final class Translation {
     var volatileUses = 0
     var catalogUses: [CatalogUse] = []
     var locksRows = false
+    var assumptions = Assumptions()
+    var needsLiterals = false
     /// Nil unless they are to be recorded.
     var bindings: QueryBindings?
     /// Whether the statement keeps state in the function context, which each execution has to reset first.

@@ -57,7 +57,8 @@ final class PlanEmitter {
     func columns(of plan: SelectPlan, alias: String, depth: Int, keepsStored: Bool = true) -> [SelectPlan.Output] {
         plan.outputs.enumerated().map { index, output in
             var column = ColumnReference(sql: "\(alias).c\(index)", depth: depth)
-            if keepsStored, !plan.isDistinct { column.stored = output.term.column?.stored }
+            if keepsStored, !plan.isDistinct { (column.stored, column.source) = (output.term.column?.stored, output.term.source) }
+            column.source?.isSelected = true
             column.isNotNull = output.term.column?.isNotNull ?? false
             let term = Term(.column(column), type: output.term.type, at: output.term.position, fields: output.term.fields)
             return SelectPlan.Output(name: output.name, term: term, origin: output.origin)

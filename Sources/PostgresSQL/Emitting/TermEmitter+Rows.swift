@@ -56,7 +56,7 @@ extension TermEmitter {
     }
 
     /// An expression that throws the error when it is evaluated.
-    func raising(_ error: PostgresError) -> String {
+    func raising(_ error: any Error) -> String {
         "patina_call(\(selector(BoundFunction("raise", [], .bool, isStrict: false) { _ in throw error })))"
     }
 

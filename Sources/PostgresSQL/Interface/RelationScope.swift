@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaPostgresTypes
+import PatinaSchema
 
 /// The names that a statement may use.
 package protocol RelationScope {
@@ -34,8 +35,23 @@ package struct Relation: Sendable {
         }
     }
 
-    /// An index term that calls `ExpressionFunctions`: an encoded `ExpressionDefinition`, and the numbers of its columns.
-    package typealias IndexedExpression = (definition: String, columns: [Int])
+    /// An index or a primary key as SQLite has it.
+    package struct Index: Sendable {
+        package struct Expression: Sendable {
+            /// The numbers of the columns, in the order of the text.
+            package var columns: [Int]
+            package var isColumn: Bool
+            /// The encoded `ExpressionDefinition`, if the text calls `ExpressionFunctions`.
+            package var definition: String?
+
+            package init(columns: [Int], isColumn: Bool) { (self.columns, self.isColumn) = (columns, isColumn) }
+        }
+
+        package var terms: [Expression]
+        package var predicate: Expression?
+
+        package init(terms: [Expression], predicate: Expression?) { (self.terms, self.predicate) = (terms, predicate) }
+    }
 
     /// A unique index with a predicate or an expression, in SQLite's dialect.
     package struct InferredIndex: Sendable {
@@ -64,7 +80,7 @@ package struct Relation: Sendable {
     package var duplicateKeyError: (@Sendable ([Value], FunctionContext) -> PostgresError)?
     /// The tables with a foreign key to this one. TRUNCATE needs them.
     package var referencingTables: [String] = []
-    package var indexedExpressions: [IndexedExpression] = []
+    package var indexes: [Index] = []
     /// Returns the reason why rows can be neither inserted nor updated, if there is one.
     package var writeRefusal: @Sendable () -> PostgresError? = { nil }
 
@@ -97,6 +113,9 @@ package struct RelationColumn: Sendable {
     package var hasCollation = false
     /// Whether the primary key or an index includes the column.
     package var isIndexed = false
+    /// The spelling in which SQLite can compare the stored values, if the type has several.
+    package var spelling: CanonicalSpelling?
+    package var hasSpellingIndex = false
     /// The error that reading a value raises.
     package var readRefusal: PostgresError?
 

@@ -42,6 +42,10 @@ package struct TranslatedStatement: Sendable {
     package var functions: [BoundFunction] = []
     /// The bytes that the statement's constants have beyond their text.
     package var constantGrowth = 0
+    /// A query that only tests the statement's `PlanAssumption`s, and binds the same values. Nil if it has none.
+    package var assumptionTest: String?
+    /// Whether a parameter stands where a literal might let an expression index or a partial index serve the statement.
+    package var needsLiterals = false
 
     package var writes: Bool { command != .select || !preceding.isEmpty }
 

@@ -31,6 +31,13 @@ struct SelectPlan {
     var projected: [Term] { outputs.map(\.term) + order.map(\.term) }
     var traits: Term.Traits { projected.reduce(into: []) { $0.formUnion($1.traits) } }
 
+    /// Makes SQLite evaluate an expression whose value is 0 before it reads any row, by adding it to the limit.
+    mutating func evaluateFirst(_ zero: String) {
+        let keyword = " LIMIT "
+        let clause = "\(keyword)\(zero) + \(limit?.dropFirst(keyword.count) ?? "-1")"
+        (limit, compound) = (clause, compound.map { $0 + clause })
+    }
+
     mutating func rewriteProjection(_ rewrite: (Term) throws -> Term) rethrows {
         for index in outputs.indices { outputs[index].term = try rewrite(outputs[index].term) }
         for index in order.indices { order[index].term = try rewrite(order[index].term) }

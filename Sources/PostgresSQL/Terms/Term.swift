@@ -179,7 +179,7 @@ struct ColumnReference {
     /// Set if `sql` yields a stored value and not a working form.
     var stored: StoredType?
     var isNotNull = false
-    var isIndexed = false
+    var source: ColumnSource?
     /// The SQL of the primary key columns of the same table. Grouping by all of them determines this column.
     var primaryKey: [String] = []
     /// Called when the column appears in the SQL.

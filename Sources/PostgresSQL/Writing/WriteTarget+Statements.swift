@@ -5,10 +5,11 @@ import PatinaPostgresTypes
 extension WriteTarget {
     func update(_ node: ParseNode) throws -> StatementParts {
         try node.allow("relation", "targetList", "whereClause", "fromClause", "returningList", "withClause")
-        level.entries = [entry]
+        level.entries = [entry.reading(relation)]
         var from = try FromAnalyzer(translation: translation, level: level).clause(node.nodes("fromClause"))
         let filter = try whereClause(node)
-        let returning = try returning(node)
+        // RETURNING sees the new values, about which nothing is assumed.
+        let returning = try level.seeing([entry] + level.entries.dropFirst()) { try self.returning(node) }
         let set = setClause(try assignments(node.nodes("targetList")))
         // With a FROM clause, SQLite computes all new values first. Otherwise a subquery would see the rows that are already changed.
         if from == nil, mentions > 1 { from = "(SELECT 1) AS \(translation.plans.newAlias())" }
@@ -18,7 +19,7 @@ extension WriteTarget {
 
     func delete(_ node: ParseNode) throws -> StatementParts {
         try node.allow("relation", "usingClause", "whereClause", "returningList", "withClause")
-        level.entries = [entry]
+        level.entries = [entry.reading(relation)]
         let using = try FromAnalyzer(translation: translation, level: level).clause(node.nodes("usingClause"))
         var filter = try whereClause(node)
         if using != nil || mentions > 1 {
@@ -32,7 +33,8 @@ extension WriteTarget {
     }
 
     func whereClause(_ node: ParseNode) throws -> String {
-        try node.node("whereClause").map { " WHERE " + emitter.sql(IndexBounds.adding(to: try expressions("WHERE").condition($0))) } ?? ""
+        guard let clause = node.node("whereClause") else { return "" }
+        return " WHERE " + emitter.sql(IndexedFilter(translation: translation).rewrite(try expressions("WHERE").condition(clause)))
     }
 
     /// The tables that TRUNCATE empties, each before those that it references.

@@ -42,17 +42,18 @@ package enum PhysicalSchemaText {
 }
 
 extension DeclaredTable {
-    /// The declared indexes, and one for each UNIQUE constraint, added primary key and hidden key. The names of the latter are made of
-    /// ids, so they are unique in the database and never change.
-    package var physicalIndexes: [DeclaredIndex] {
-        indexes + (rowidAnchor.map { [$0] } ?? [])
-            + constraints.compactMap { constraint in
-                switch constraint.kind {
-                case .unique(let columns), .primaryKey(let columns):
-                    DeclaredIndex(
-                        id: constraint.id, name: "\(id):\(constraint.id)", terms: columns.map { .init(column: $0) }, isUnique: true)
-                case .check, .foreignKey: nil
-                }
+    /// The declared indexes and the internal ones. The names of the latter are made of ids, so they are unique in the database and never
+    /// change.
+    package var physicalIndexes: [DeclaredIndex] { indexes + (rowidAnchor.map { [$0] } ?? []) + constraintIndexes + spellingIndexes }
+
+    /// An index for each UNIQUE constraint and added primary key.
+    package var constraintIndexes: [DeclaredIndex] {
+        constraints.compactMap { constraint in
+            switch constraint.kind {
+            case .unique(let columns), .primaryKey(let columns):
+                DeclaredIndex(id: constraint.id, name: "\(id):\(constraint.id)", terms: columns.map { .init(column: $0) }, isUnique: true)
+            case .check, .foreignKey: nil
             }
+        }
     }
 }

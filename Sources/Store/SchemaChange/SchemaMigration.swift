@@ -101,6 +101,7 @@ struct SchemaMigration {
             try editor.dropTables(plan.droppedTables, &report)
             for name in plan.absentDroppedTables { _ = try SchemaBookkeeping.noteDropped(connection, DroppedName(table: name)) }
             try replica.reloadCatalog()
+            try SpellingIndexRepair(replica).run()
             for rebuilt in report.rebuiltTables {
                 guard let table = catalog.table(named: rebuilt.table) else { continue }
                 try HeldValueRetrier(replica: replica).holdConversions(of: rebuilt.columns, from: rebuilt.old, in: table)

@@ -37,9 +37,11 @@ struct IDFinalizer {
         replica.context.setCapturing(false)
         defer { replica.context.setCapturing(true) }
         var (changed, edits) = (Set<Int64>(), [SchemaTextEditor.Edit]())
+        var hasSpellingIndexes = false
         for table in replica.catalog.tables {
             guard let old = table.declaration, case let new = ids.applied(to: old), new != old else { continue }
             changed.insert(table.id)
+            if !new.trackedSpellings.isEmpty { hasSpellingIndexes = true }
             try DeclarationTable.write(new, of: table.id, connection)
             for (before, after) in zip(old.columns, new.columns) where before.id !== after.id {
                 try connection.execute(
@@ -57,5 +59,7 @@ struct IDFinalizer {
         try ExactValues.unwatch(connection)
         try SchemaTextEditor(connection).apply(edits)
         try replica.reloadCatalog(changed: changed)
+        // The name of a spelling index contains the id of its column.
+        if hasSpellingIndexes { try SpellingIndexRepair(replica).run() }
     }
 }

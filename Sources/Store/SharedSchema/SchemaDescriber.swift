@@ -34,7 +34,10 @@ struct SchemaDescriber {
 
     func inCreationOrder() throws(StoreError) -> DeclaredSchema {
         let postponed = BytewiseDictionary(try PostponedRebuilds(replica: replica).all().map { ($0.new.id, $0.new) })
-        let tables = try inForce().schema.tables.map { (table: postponed[$0.id] ?? $0, number: catalog.table(named: $0.name)?.id ?? .max) }
+        var tables = try inForce().schema.tables.map { (table: postponed[$0.id] ?? $0, number: catalog.table(named: $0.name)?.id ?? .max) }
+        for place in tables.indices where tables[place].number == .max {
+            tables[place].table.annotations.append(CanonicalSpelling.exemption)
+        }
         return DeclaredSchema(tables: tables.sorted { $0.number < $1.number }.map(\.table))
     }
 

@@ -32,7 +32,7 @@ struct TableRedefinition {
             return column.isNotNull || new.isStrict || mayFail(expression)
         }
         return generated
-            || new.physicalIndexes.contains { index in
+            || new.indexes.contains { index in
                 (old.physicalIndex(like: index) == nil || !changed.isDisjoint(with: index.columns)) && mayFail(index)
             }
     }

@@ -37,21 +37,22 @@ extension PostgresSession {
             shared.statistics.reads.add(1, ordering: .relaxed)
             let encoder = output.isLatin1 ? nil : formats.flatMap(plan.encoder)
             let rows = try read(statement, plan, encoder: sendsAll ? encoder : nil)
+            if let assumption = rows.immediateFailure as? PlanAssumption { throw assumption }
             (rows.convert, rows.encoder) = (plan.conversion(context), encoder)
             return StatementOutcome(tag: plan.tag, rows: rows)
         }
     }
 
-    /// Calls `body` again with a new plan if it throws `StoreError.outdatedPlan`.
+    /// Calls `body` again with a new plan if it throws `StoreError.outdatedPlan` or a `PlanAssumption`.
     func withCurrentPlan<Result>(_ first: StatementPlan, _ body: (StatementPlan) throws -> Result) throws -> Result {
         var plan = first
         for attempt in 2...PostgresLimits.planningAttempts {
-            do { return try body(plan) } catch let error as StoreError where error == .outdatedPlan {
+            do { return try plan.withFallbacks(replan, body) } catch let error as StoreError where error == .outdatedPlan {
                 if plan.writes, attempt == PostgresLimits.planningAttempts { try takeWriter() }
                 plan = try replan(plan)
             }
         }
-        return try body(plan)
+        return try plan.withFallbacks(replan, body)
     }
 
     func requireWritable(_ command: @autoclosure () -> String) throws {

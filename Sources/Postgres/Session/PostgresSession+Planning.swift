@@ -87,9 +87,10 @@ extension PostgresSession {
         currentScope()
         let revision = scopeRevision
         if let plan = statement.plan, plan.revision == revision, plan.settingsEpoch == planner.settingsEpoch { return plan }
+        let (types, refuted) = (statement.declaredTypes, statement.refuted)
         switch statement.body {
         case .query(let node):
-            let plan = try translate(node, parameterTypes: statement.declaredTypes)
+            let plan = try translate(node, parameterTypes: types, refuted: refuted)
             statement.plan = plan
             if let shape = statement.shape.take(), let scope = planner.scope?.names {
                 planner.sharedPlans.learn(node, shape, from: plan, Translator(scope: scope, context: context, keepsStoredOutputs: true))
@@ -100,8 +101,8 @@ extension PostgresSession {
             defer { charge.release() }
             guard let node = try ParseTree(text).statements.first?.node else { return nil }
             let query = node.kind == "PrepareStmt" ? try node.child("query") : node
-            statement.plan = try translate(query, parameterTypes: statement.declaredTypes)
-        case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: statement.declaredTypes)
+            statement.plan = try translate(query, parameterTypes: types, refuted: refuted)
+        case .utility(let entry): statement.plan = try translate(try entry.node.child("query"), parameterTypes: types, refuted: refuted)
         case .sqlite(let text):
             do { statement.plan = try plan(text, declaredTypes: statement.declaredTypes ?? [], revision: revision) } catch {
                 let isRejected =
@@ -121,10 +122,10 @@ extension PostgresSession {
     }
 
     /// Plans a statement again for the current schema. Its parameters keep the types to which their values were converted.
-    func replan(_ old: StatementPlan) throws -> StatementPlan {
-        guard let new = try plan(for: ClientStatement(old.source, declaredTypes: old.parameterTypes)),
-            new.parameterTypes == old.parameterTypes
-        else { throw StoreError.outdatedPlan }
+    func replan(_ old: StatementPlan, refuted: [PlanAssumption] = []) throws -> StatementPlan {
+        let statement = ClientStatement(old.source, declaredTypes: old.parameterTypes)
+        statement.refuted = refuted
+        guard let new = try plan(for: statement), new.parameterTypes == old.parameterTypes else { throw StoreError.outdatedPlan }
         if let error = new.planningError { throw error }
         // Bind has fixed the portal's columns, so it leaves out those that `*` has gained since.
         if requestEnd == .ifSyncFollows, new.storedTypes == nil, let described = old.columns, let columns = new.columns {
@@ -136,12 +137,12 @@ extension PostgresSession {
         return new
     }
 
-    func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> StatementPlan {
+    func translate(_ node: ParseNode, parameterTypes: [PostgresType]? = nil, refuted: [PlanAssumption] = []) throws -> StatementPlan {
         guard Translator.handles(node) else { throw node.unsupported("this kind of statement here") }
         let translator = Translator(scope: currentScope(), context: context, keepsStoredOutputs: true)
-        let translated = try translator.translate(node, parameterTypes: parameterTypes)
+        let translated = try translator.translate(node, parameterTypes: parameterTypes, refuted: refuted)
         let plan = StatementPlan(translated, context: context, revision: scopeRevision, settingsEpoch: planner.settingsEpoch)
-        (plan.migrations, plan.source) = (scopeMigrations, .query(node))
+        (plan.migrations, plan.source, plan.refuted) = (scopeMigrations, .query(node), refuted)
         if translated.constantGrowth > PostgresLimits.cachedTextBytes {
             plan.constantCharge = SessionCharge(shared.memory)
             try plan.constantCharge?.set(translated.constantGrowth, for: "the constants of a statement")

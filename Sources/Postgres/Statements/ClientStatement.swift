@@ -28,6 +28,8 @@ final class ClientStatement {
     var plan: StatementPlan?
     /// Set until it is first planned, if it is a whole query text that might share a plan.
     var shape: QueryShape?
+    /// What its plan must not assume.
+    var refuted: [PlanAssumption] = []
 
     init(_ body: Body, declaredTypes: [PostgresType]? = nil) { (self.body, self.declaredTypes) = (body, declaredTypes) }
 
@@ -101,6 +103,11 @@ final class StatementPlan {
     var constantCharge: SessionCharge?
     /// The tables whose identity columns TRUNCATE restarts.
     var restartedTables: [String] = []
+    var assumptionTest: String?
+    /// The assumptions that this plan does without.
+    var refuted: [PlanAssumption] = []
+    /// The plan that ran when one of this plan's assumptions was last false.
+    var fallback: StatementPlan?
 
     init(sql: String, tag: CommandTag, revision: UInt64, settingsEpoch: Int) {
         (self.sql, self.tag, self.revision, self.settingsEpoch) = (sql, tag, revision, settingsEpoch)
@@ -124,6 +131,7 @@ final class StatementPlan {
         (writes, locksRows, usesTables) = (translated.writes, translated.locksRows, !translated.tables.isEmpty)
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
+        assumptionTest = translated.assumptionTest
         if translated.restartsIdentity { restartedTables = translated.tables }
         isVolatile = !translated.volatileFunctions.isEmpty
         if let model {
@@ -145,6 +153,21 @@ final class StatementPlan {
 
     /// Nil in SQLite's dialect.
     func encoder(_ formats: FormatCodes) -> DataRowEncoder? { columns.flatMap { outputs?.encoder(for: $0, formats) } }
+
+    /// Calls `body` with this plan, and again with a more general one for each `PlanAssumption` that it throws.
+    func withFallbacks<Result>(
+        _ replan: (StatementPlan, [PlanAssumption]) throws -> StatementPlan, _ body: (StatementPlan) throws -> Result
+    ) throws -> Result {
+        var plan = self
+        while true {
+            do { return try body(plan) } catch let assumption as PlanAssumption {
+                let refuted = plan.refuted + [assumption]
+                let next = try plan.fallback.flatMap { $0.refuted == refuted ? $0 : nil } ?? replan(plan, refuted)
+                if next.revision == plan.revision, next.settingsEpoch == plan.settingsEpoch { plan.fallback = next }
+                plan = next
+            }
+        }
+    }
 
     /// Roughly the memory that the plan occupies.
     var memoryBytes: Int {

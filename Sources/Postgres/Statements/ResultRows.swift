@@ -124,6 +124,9 @@ final class ResultRows {
     /// Whether a read connection is in use for further rows.
     var isStreaming: Bool { query != nil }
 
+    /// The error of a query that has returned no rows.
+    var immediateFailure: (any Error)? { rows.isEmpty ? failure : nil }
+
     func next() throws -> [Value]? { try nextUnconverted().map { try convert?($0) ?? $0 } }
 
     /// Sends rows with the encoder, and returns their number; nil if they need the general conversion.

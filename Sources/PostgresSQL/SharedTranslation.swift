@@ -26,8 +26,9 @@ package struct SharedTranslation {
         }
         let translation = Translation(scope: translator.scope, context: translator.context, parameterTypes: declared)
         translation.literalCalls = []
+        translation.assumptions.refuted = []
         guard !declared.isEmpty, var statement = try? translator.translate(query.node, in: translation), statement.planningError == nil,
-            statement.constantGrowth <= QueryShape.maximumBytes,
+            !statement.needsLiterals, statement.constantGrowth <= QueryShape.maximumBytes,
             statement.parameterTypes.prefix(declared.count).allSatisfy(Self.dependsOnlyOnSettings)
         else { return nil }
         inputs = zip(query.literalIndices, statement.parameterTypes).map { ($0, $1) }
@@ -53,7 +54,7 @@ package struct SharedTranslation {
                 continue
             }
             // A word such as 'now' depends on the transaction, which may not have begun.
-            if Self.isTime(type), literal.text.first.map({ $0 &- 48 < 10 }) != true { return nil }
+            if Self.isTime(type), Self.hasWord(literal.text) { return nil }
             guard add({ _ in try type.parse(text: literal.text, context) }) else { return nil }
         }
         for call in calls {
@@ -61,6 +62,9 @@ package struct SharedTranslation {
         }
         return values
     }
+
+    /// The single letters of ISO 8601 do not count.
+    private static func hasWord(_ text: [UInt8]) -> Bool { zip(text, text.dropFirst()).contains { min($0, $1) >= UInt8(ascii: "A") } }
 
     private static func isTime(_ type: PostgresType) -> Bool { [.date, .time, .timestamp, .timestamptz].contains(type.kind) }
 

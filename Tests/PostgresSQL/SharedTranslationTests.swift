@@ -36,6 +36,6 @@ import Testing
         #expect(values(text("a name that is too long", "1.5", "2024-01-01")) == nil)
         #expect(values(text("a", "1000000.0", "2024-01-01")) == nil)
         #expect(values(text("a", "1.5", "2024-02-30")) == nil)
-        #expect(values(text("a", "1.5", "today")) == nil)
+        for day in ["today", "12:00 today"] { #expect(values(text("a", "1.5", day)) == nil) }
     }
 }

@@ -71,6 +71,16 @@ import Testing
         ] { #expect(try receiver.text(query) == sender.text(query)) }
     }
 
+    @Test("staged snapshot: the spelling index lists the received rows")
+    func spellingIndex() throws {
+        let (_, receiver, copy) = try almost("spelling", schema: Self.usual.replacing(", v)", with: ", v DATE)"))
+        #expect(receiver.refusal(of: copy, from: copy.count - 1) == nil)
+        try expectClean(receiver, rows: 272)
+        let index = try #require(receiver.text("SELECT name FROM sqlite_schema WHERE name GLOB '\(CanonicalSpelling.indexPrefix)*'").first)
+        let search = CanonicalSpelling.date.search(column: "v")
+        #expect(try receiver.text("SELECT count(*) FROM t INDEXED BY \"\(index)\" WHERE \(search)") == ["272"])
+    }
+
     @Test("staged snapshot: a new index, a new beginning, or a VACUUM on the way do it no harm", arguments: 0..<3)
     func harmless(event: Int) throws {
         let (sender, receiver, copy) = try almost("harmless-\(event)")

@@ -180,3 +180,16 @@ def test_schema_files_and_older_databases(workspace: Workspace) -> None:
         database.executescript("".join(f'DROP INDEX "{name}";' for name in names))
     check_equal((len(names), spelling_indexes(agent.start())), (2, names), "the indexes after the start")
     check_equal([agent.psql(query) for query in queries], ["2024-01-01 02:00:00", "É"], "the results")
+
+
+def test_backup(workspace: Workspace) -> None:
+    """A restored backup has the spelling index, with the entries of its own rows."""
+    agent, path = Server(workspace, "ash", shared=True).start(), workspace.directory / "backup.db"
+    agent.psql("CREATE TABLE t (id integer PRIMARY KEY, at timestamp); CREATE INDEX ON t (at)")
+    agent.client().execute("INSERT INTO t VALUES (1, '2024-01-01T01:00:00'), (2, '2024-01-01 02:00:00')")
+    agent.cli("backup", path)
+    agent.psql("DELETE FROM t")
+    agent.terminate(60)
+    agent.cli("restore", path)
+    check_equal(len(spelling_indexes(agent)), 1, "the restored spelling indexes")
+    check_equal(agent.start().psql("SELECT id FROM t ORDER BY at DESC LIMIT 1"), "2", "the newest row")

@@ -125,7 +125,7 @@ final class ResultRows {
     var isStreaming: Bool { query != nil }
 
     /// The error of a query that has returned no rows.
-    var immediateFailure: (any Error)? { rows.isEmpty ? failure : nil }
+    var immediateFailure: (any Error)? { rows.isEmpty && messages?.count ?? 0 == 0 ? failure : nil }
 
     func next() throws -> [Value]? { try nextUnconverted().map { try convert?($0) ?? $0 } }
 

@@ -128,7 +128,8 @@ def test_other_spellings(workspace: Workspace) -> None:
     expect("UPDATE t SET n = n + 1 WHERE at > '2024-01-01 12:30Z' RETURNING id, n", "(2,1) [UPDATE 1]")
     expect("WITH u AS (UPDATE t SET n = n + 1 WHERE at > '2024-01-01 12:30Z' RETURNING id, n) TABLE u", "(2,2) [SELECT 1]")
     session.execute("CREATE SEQUENCE s")
-    expect("WITH v AS MATERIALIZED (SELECT nextval('s') x) SELECT x FROM v, t WHERE at > '2024-01-01 12:30Z'", "(1) [SELECT 1]")
+    second = int(ash.psql("SELECT nextval('s')")) + 1
+    expect("WITH v AS MATERIALIZED (SELECT nextval('s') x) SELECT x FROM v, t WHERE at > '2024-01-01 12:30Z'", f"({second}) [SELECT 1]")
     check("t.at has values" in plan(session, newest), "EXPLAIN names the column")
     expect(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {newest}", "(2)", earlier)
     expect("UPDATE t SET at = at; EXECUTE newest", "(2)")

@@ -49,8 +49,8 @@ class SearchGenerator(Generator):
         def value(kind: str, values: list[str]) -> str:
             return "NULL" if self.chance(0.15) else f"'{self.random.choice(DISTANT if kind in MOMENTS and self.chance(0.02) else values)}'"
 
-        return super().rows() + [
-            f"UPDATE {table} SET {', '.join(f'{name} = {value(*column)}' for name, column in VALUES.items())} WHERE id = {row + 1}"
+        return [f"DELETE FROM {table}" for table in TABLES] + [
+            f"INSERT INTO {table} (id, {', '.join(VALUES)}) VALUES ({row + 1}, {', '.join(value(*column) for column in VALUES.values())})"
             for table, count in TABLES.items() for row in range(count)
         ]
 

@@ -11,7 +11,7 @@ from system import PackagingError, output
 ENVIRONMENT = {"COLUMNS": "100000"}
 HEADING = re.compile(r"[A-Z][A-Z -]*:")
 SECTION_TITLE = re.compile(r" \w[\w ]*:")
-BRIEF_SECTION = re.compile(r" (\w[\w ]*): (.+)")
+BRIEF_SECTION = re.compile(r" \w[\w ]*: (.+)")
 ROW = re.compile(r"  (\S.*?)(?: {2,}(.*))?")
 # Which file that is may depend on the machine that the help is asked at.
 USUAL_CONFIGURATION = re.compile(r" \(default: /etc/\w+/config\.toml\)")
@@ -44,7 +44,7 @@ def parse(text: str) -> Help:
         if HEADING.fullmatch(line):
             rows = sections.setdefault(line[:-1], [])
         elif brief := BRIEF_SECTION.fullmatch(line):
-            rows += [(name, f"{brief[1]}.") for name in brief[2].split(", ")]
+            rows += [(name, "") for name in brief[1].split(", ")]
         elif sections and (row := ROW.fullmatch(line)):
             rows.append((row[1], row[2] or ""))
         elif rows:
@@ -69,7 +69,9 @@ def pages(executable: pathlib.Path, version: str, date: str, path: tuple[str, ..
         lines.append(f'.SH "{heading}"')
         for word, meaning in rows:
             page = f"{name}-{word}(1)" if heading == "SUBCOMMANDS" else word
-            lines += [".TP", f"\\fB{_text(page)}\\fR", _text(meaning)]
+            is_brief = heading == "SUBCOMMANDS" and not meaning
+            abstract = parse(output(executable, *path, word, "--help", environment=ENVIRONMENT)).abstract if is_brief else meaning
+            lines += [".TP", f"\\fB{_text(page)}\\fR", _text(abstract)]
     if path:
         lines += ['.SH "SEE ALSO"', f".BR {_text('-'.join(('patina', *path[:-1])))} (1)"]
     yield name, "\n".join(lines) + "\n"

@@ -19,7 +19,8 @@ func writesSearchTheIndexOfATime(sql: String) throws {
     func scans(refuted: [PlanAssumption]) throws -> Bool {
         let statement = try database.translator.translate(ParseTree(sql).statements[0].node, refuted: refuted)
         let steps = try database.rows(statement, prefix: "EXPLAIN QUERY PLAN ").map { String(decoding: try $0[3].asBytes(), as: UTF8.self) }
-        return steps.contains { $0.hasPrefix("SCAN") && $0 != "SCAN CONSTANT ROW" }
+        let subqueries = steps.filter { $0.hasPrefix("CO-ROUTINE") || $0.hasPrefix("MATERIALIZE") }.map { $0.drop { $0 != " " } }
+        return steps.contains { $0.hasPrefix("SCAN") && $0 != "SCAN CONSTANT ROW" && !subqueries.contains($0.dropFirst(4)) }
     }
     #expect(try !scans(refuted: []))
     #expect(try scans(refuted: [.canonical(table: "log", column: "at")]))

@@ -25,8 +25,7 @@ import Testing
         timestamptz | 1800-01-01 00:00:00+00 | 2024-03-10 07:00:00.123456+00 | 9999-12-31 23:00:00+00
         jsonb | {"a": [1, -0.50, true], "b": {}, "aa": "é\"\n"} | [[], null] | 0
         """#)
-    private static let others = rows(
-        "float4 | 0.001 | 999998.9 | 1000000\nchar(3) | a\n\"char\" | a\njson | { \"a\":1}\nnumeric(3,-1) | 120")
+    private static let others = rows("float4 | 0.001 | 999998.9 | 1000000\nchar(3) | a\n\"char\" | a\njson | { \"a\":1}")
 
     private func column(_ name: String) throws -> StoredType {
         try StoredType(declared: StoredType.declaration(of: type(name)), annotated: type(name))

@@ -194,3 +194,16 @@ def test_backup(workspace: Workspace) -> None:
     agent.cli("restore", path)
     check_equal(len(spelling_indexes(agent)), 1, "the restored spelling indexes")
     check_equal(agent.start().psql("SELECT id FROM t ORDER BY at DESC LIMIT 1"), "2", "the newest row")
+
+
+def test_large_values(workspace: Workspace) -> None:
+    """A statement with large values may use only short patterns, and that limit also applies to the predicates of indexes."""
+    agent = Server(workspace, "ash", shared=True).start()
+    types = ["date", "time", "timestamp", "timestamptz", "inet", "cidr", "numeric", "numeric(5,2)"]
+    columns = ", ".join(f"c{number} {name}" for number, name in enumerate(types))
+    agent.psql(f"CREATE TABLE t (id integer PRIMARY KEY, size integer, {columns}); CREATE INDEX ON t (c0, c1, c2, c3, c4, c5, c6, c7)")
+    agent.client().execute("INSERT INTO t (id, size, c3) VALUES (1, length(randomblob(14000000)), '2024-01-01 00:00:00.5+00:00')")
+    with contextlib.closing(agent.open()) as database:
+        texts = [sql for (sql,) in database.execute("SELECT sql FROM sqlite_schema WHERE name GLOB '__patina_spelling*'")]
+    check_equal(len(texts), len(types), "the spelling indexes")
+    check_equal([pattern for pattern in re.findall("GLOB '(.*?)'", "".join(texts)) if len(pattern) > 32], [], "long patterns")

@@ -58,7 +58,8 @@ package enum CanonicalSpelling: Sendable {
     /// It is 1 in every entry. That keeps the entries small, and an equality on it makes SQLite prefer this index to all others.
     private static let indexTerm = "length(@) >= 0"
 
-    /// It never fails, and uses only functions that have the same results in every version of SQLite.
+    /// It never fails, and uses only functions that have the same results in every version of SQLite. No pattern may exceed
+    /// 32 bytes, which is the limit that `Interrupter` can set for a statement with large values.
     private var predicate: String {
         "CASE typeof(@) WHEN 'text' THEN CASE WHEN \(textTest) THEN 0 ELSE 1 END "
             + (self == .number ? "WHEN 'blob' THEN 1 END" : "WHEN 'null' THEN 0 ELSE 1 END")
@@ -66,12 +67,16 @@ package enum CanonicalSpelling: Sendable {
 
     /// False for every other spelling of a value. It may be false for a rare canonical text, and true for a text that is no value.
     private var textTest: String {
-        let (day, infinite) = ("[0-9][0-9][0-9][0-9]-[01][0-9]-[0-3][0-9]", " OR @ IN ('infinity', '-infinity')")
+        let day = "@ GLOB '[0-9][0-9][0-9][0-9]-*' AND @ GLOB '?????[01][0-9]-[0-3][0-9]*' AND "
+        let infinite = " OR @ IN ('infinity', '-infinity')"
+        func timestamp(zone: String) -> String {
+            "\(day)@ NOT GLOB '* 24*' AND \(Self.clockTest(after: "?????????? ", before: zone))\(infinite)"
+        }
         return switch self {
-        case .date: "@ GLOB '\(day)'" + infinite
-        case .time: Self.clockTest(after: "", before: "", maximumLength: 15)
-        case .timestamp: "@ NOT GLOB '* 24*' AND " + Self.clockTest(after: day + " ", before: "", maximumLength: 26) + infinite
-        case .timestamptz: "@ NOT GLOB '* 24*' AND " + Self.clockTest(after: day + " ", before: "+00:00", maximumLength: 32) + infinite
+        case .date: day + "length(@) = 10" + infinite
+        case .time: Self.clockTest(after: "", before: "")
+        case .timestamp: timestamp(zone: "")
+        case .timestamptz: timestamp(zone: "+00:00")
         case .inet: Self.addressTest + " AND @ NOT GLOB '*/128' AND (@ GLOB '*:*' OR @ NOT GLOB '*/32')"
         case .cidr: Self.addressTest + " AND @ GLOB '*/*'"
         case .number: "@ = 'NaN'"
@@ -83,9 +88,11 @@ package enum CanonicalSpelling: Sendable {
     }
 
     /// A time of day with up to six decimals, of which the last is not zero.
-    private static func clockTest(after prefix: String, before suffix: String, maximumLength: Int) -> String {
-        let start = prefix + "[0-2][0-9]:[0-5][0-9]:[0-5][0-9]"
-        return "(@ GLOB '\(start)\(suffix)' OR length(@) <= \(maximumLength) AND @ GLOB '\(start).*[1-9]\(suffix)' "
+    private static func clockTest(after prefix: String, before suffix: String) -> String {
+        let start = prefix + "????????"
+        let maximumLength = start.utf8.count + 7 + suffix.utf8.count
+        return "substr(@, \(prefix.utf8.count + 1), 8) GLOB '[0-2][0-9]:[0-5][0-9]:[0-5][0-9]' AND "
+            + "(@ GLOB '\(start)\(suffix)' OR length(@) <= \(maximumLength) AND @ GLOB '\(start).*[1-9]\(suffix)' "
             + "AND @ NOT GLOB '*.*[^0-9]*\(suffix)')"
     }
 

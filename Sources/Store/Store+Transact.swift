@@ -84,19 +84,19 @@ extension Store {
         var key = key
         // Idempotency keys of the unrestricted token have no owner, as in releases that had only that token.
         if bearer.rights.name != Rights.everything.name { key?.owner = bearer.rights.name }
-        return try withRights(of: bearer) { () throws(StoreError) in try capture(statements, key: key, accept: accept, willRun: willRun) }
+        defer { (context.bearer, context.visible) = (nil, nil) }
+        try assumeRights(of: bearer)
+        return try capture(statements, key: key, accept: accept, willRun: willRun)
     }
 
-    /// Runs `body` within the open transaction, and checks its statements against the rights of a token.
-    func withRights<Result>(of bearer: Bearer?, _ body: () throws(StoreError) -> Result) throws(StoreError) -> Result {
+    /// Checks the further statements of the open transaction against the rights of a token. The caller resets the context afterwards.
+    func assumeRights(of bearer: Bearer?) throws(StoreError) {
         context.bearer = bearer
-        defer { (context.bearer, context.visible) = (nil, nil) }
         if let rights = bearer?.rights, !rights.transactsFreely {
             let version = try connection.statement("PRAGMA schema_version")
             let number = try version.step() ? version.integer(0) : 0
             version.reset()
             context.visible = try replica.visibleSchemas.schema(for: rights, of: connection, version: number)
         }
-        return try body()
     }
 }

@@ -225,7 +225,7 @@ private struct TransactionGroup {
 
 extension Store {
     /// Discards the captured changes after a rollback.
-    fileprivate func abandonCapture() {
+    func abandonCapture() {
         context.buffer.clear()
         if !connection.isInTransaction { context.recorder?.end() }
         context.setCapturing(true)

@@ -334,25 +334,30 @@ public final class Store: TransactionOwner {
             isCommitting = false
             return result
         } catch {
-            context.phase = .own
             if isCommitting { replica.numbers.burn() }
             isCommitting = false
-            connection.rollBack()
-            context.buffer.clear()
-            context.recorder?.end()
-            context.setCapturing(true)
-            replica.unwritten.invalidateOwnRanges()
-            note(error)
-            let hadDDL = sharedSchema.forgetSchemaChanges()
-            if failure == nil, !isMemoryStale {
-                isMemoryStale = true
-                try replica.restoreClocks(changes: changes)
-                if changesMemory || hadDDL { try reloadMemory() }
-                isMemoryStale = false
-            }
-            if error.isCorruptIndex { repairIndexes() }
+            try rollBackWriting(because: error, clockChanges: changes, changesMemory: changesMemory)
             throw error
         }
+    }
+
+    /// - Parameter clockChanges: the overlay's count of changes when the transaction began.
+    func rollBackWriting(because error: StoreError, clockChanges: Int, changesMemory: Bool) throws(StoreError) {
+        context.phase = .own
+        connection.rollBack()
+        context.buffer.clear()
+        context.recorder?.end()
+        context.setCapturing(true)
+        replica.unwritten.invalidateOwnRanges()
+        note(error)
+        let hadDDL = sharedSchema.forgetSchemaChanges()
+        if failure == nil, !isMemoryStale {
+            isMemoryStale = true
+            try replica.restoreClocks(changes: clockChanges)
+            if changesMemory || hadDDL { try reloadMemory() }
+            isMemoryStale = false
+        }
+        if error.isCorruptIndex { repairIndexes() }
     }
 
     /// Begins a transaction that holds the write lock from the start.

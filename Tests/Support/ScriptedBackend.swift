@@ -104,6 +104,8 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
 
     public func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void { onFollow(table, sink) }
 
+    public func deliverCommits(then done: @escaping @Sendable (Bool) -> Void) { done(true) }
+
     public func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         onFollowChanges(last, sink)
         return {}

@@ -257,6 +257,57 @@ def test_snapshots_wait(workspace: Workspace) -> None:
     check(pending(last).endswith("[SELECT 0] Ready:T"), "the transaction gets the free snapshot")
 
 
+def logged_commits(server: Server) -> tuple[bytes, int]:
+    """Returns the salts of the WAL, which change when it restarts, and its number of commits. Each commit has one sync."""
+    log = pathlib.Path(f"{server.database}-wal").read_bytes()
+    salts, frame_bytes = log[16:24], 24 + int.from_bytes(log[8:12], "big")
+    return salts, sum(log[at + 8 : at + 16] == salts and any(log[at + 4 : at + 8]) for at in range(32, len(log), frame_bytes))
+
+
+def test_transactions_share_commits(workspace: Workspace) -> None:
+    """Explicit transactions that wait together share commits, and exactly the acknowledged ones survive a kill."""
+    server = Server(workspace, "ash", pg='lease_timeout = "60s"', shared=True).start()
+    holder, *clients = sessions(server, 9)
+    rows(holder, "create table ledger (id int primary key, amount int not null)")
+    numbers = itertools.count(1)
+    acknowledged: list[int] = []
+
+    def round_shares_commits() -> bool:
+        endings = {next(numbers): "rollback" if index == 4 else "commit" for index in range(len(clients))}
+        rows(holder, "begin; lock ledger")
+        for client, (key, ending) in zip(clients, endings.items(), strict=True):
+            writes = f"insert into ledger values ({key}, 1) returning id; update ledger set amount = amount + 1 where id = {key}"
+            enqueue(server, client, f"Q begin; {writes}; {ending}")
+        salts, before = logged_commits(server)
+        rows(holder, "rollback")
+        committed = [key for client, key in zip(clients, endings, strict=True) if pending(client).endswith("[UPDATE 1] [COMMIT] Ready:I")]
+        check_equal(committed, [key for key, ending in endings.items() if ending == "commit"], "the acknowledged transactions")
+        acknowledged.extend(committed)
+        later_salts, after = logged_commits(server)
+        return later_salts == salts and 0 < after - before < len(committed)
+
+    # On a busy machine, the sessions of a round may all be too slow to be waited for.
+    wait_until(round_shares_commits, PATIENCE, "a round has fewer commits than acknowledged transactions")
+    server.kill()
+    server.start()
+    stored = server.psql("select id, amount from ledger order by id").split()
+    check_equal(stored, [f"{key}|2" for key in acknowledged], "the rows after the restart")
+
+
+def test_idle_transaction_delays_no_commit(workspace: Workspace) -> None:
+    """A finished transaction is acknowledged although the next one stays open, and does not commit that one's rows."""
+    server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()
+    holder, first, idle = sessions(server, 3)
+    rows(holder, "begin; lock rows")
+    enqueue(server, first, "Q begin; insert into rows (id) values (1); commit")
+    enqueue(server, idle, "Q begin; insert into rows (id) values (2)")
+    rows(holder, "rollback")
+    check_equal(pending(first), "[BEGIN] [INSERT 0 1] [COMMIT] Ready:I", "the finished transaction")
+    check_equal(pending(idle), "[BEGIN] [INSERT 0 1] Ready:T", "the open transaction")
+    check_equal(rows(holder, "select id from rows"), "1", "the rows while it is open")
+    check_equal(rows(idle, "commit; select id from rows order by id"), "1 2", "the rows after its commit")
+
+
 def test_blocked_writer(workspace: Workspace) -> None:
     """The status names the session that holds up a write, and that write passes the transactions that were queued before it."""
     server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()

@@ -218,6 +218,8 @@ HOST_MUTANTS = {
     "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",
     "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",
     "rebuilds-postponed": "statements see new definitions",
+    "published-before-sync": "no write is seen before its sync", "unsynced-rows-read": "no write is seen before its sync",
+    "syncs-skipped": "no write is seen before its sync", "finished-not-restored": "a cancellation undoes only itself",
     "removed-signer-admits": "removed signers admit nobody", "denials-forgotten": "stored revocations hold",
     "signers-by-name": "only add-signer makes a signer", "members-renewed-only": "admitted hosts rejoin",
 }

@@ -47,6 +47,9 @@ package protocol SQLAccess: Sendable {
     /// - Returns: a function that unsubscribes.
     func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void
 
+    /// Calls `done` on any thread once the open subscriptions to tables have received all earlier commits, or with false if they cannot.
+    func deliverCommits(then done: @escaping @Sendable (Bool) -> Void)
+
     /// Sends `sink` every change to a replicated row, starting after the change `last`, or now if that is nil.
     ///
     /// - Returns: a function that unsubscribes.

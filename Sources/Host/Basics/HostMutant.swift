@@ -18,4 +18,7 @@ package enum HostMutant: String, Hashable, Sendable {
     case lagIgnored = "lag-ignored"
     case archivesTrusted = "archives-trusted"
     case rebuildsPostponed = "rebuilds-postponed"
+    case publishedBeforeSync = "published-before-sync"
+    case unsyncedRowsRead = "unsynced-rows-read"
+    case finishedNotRestored = "finished-not-restored"
 }

@@ -91,6 +91,7 @@ final class InterruptGate: Sendable {
         var turnEnds: Instant?
         /// The job was interrupted and cannot extend its deadline.
         var isInterrupted = false
+        var isShielded = false
         /// The running SQL, as the client wrote it.
         var text: String?
         /// When the job was first interrupted.
@@ -150,6 +151,13 @@ final class InterruptGate: Sendable {
     /// Marks the end of the job. Pending interrupts no longer apply.
     func leave() { state.withLock { $0 = State(evicted: $0.evicted) } }
 
+    /// Postpones the job's interrupts while `body` uses the connection on behalf of others.
+    func shielded(_ body: () -> Void) {
+        state.withLock { $0.isShielded = true }
+        body()
+        state.withLock { $0.isShielded = false }
+    }
+
     /// Whether `job` was the last one to be interrupted because others waited.
     func hasEvicted(_ job: JobID) -> Bool { state.withLock { $0.evicted == job } }
 
@@ -176,6 +184,7 @@ final class InterruptGate: Sendable {
         return state.withLock { state in
             guard let job = state.job, let due = state.due else { return nil }
             guard due <= now else { return due }
+            if state.isShielded { return now + Self.repetition }
             if state.deadline.map({ $0 > now }) ?? true {
                 guard isWanted else {
                     state.turnEnds = now + Self.overtimeCheckInterval

@@ -18,7 +18,7 @@ final class CommitNotifier: @unchecked Sendable {
 
     init(_ loop: EventLoop) { self.loop = loop }
 
-    /// Called on the writer's thread after it has responded to a commit's transactions.
+    /// Called on the writer's thread before it responds to a commit's transactions.
     func ring() { if !isBatching.load(ordering: .sequentiallyConsistent) { loop.wakeForWork() } }
 
     /// Called on the loop for each transaction.

@@ -122,7 +122,7 @@ final class NodeDriver: @unchecked Sendable {
         address.withLock { $0 = start.node.address }
         self.cluster.withLock { $0 = cluster }
         start.readers.source.show(notes)
-        start.writer.updateState { [commits] in $0.answered = { commits.ring() } }
+        start.writer.updateState { $0.broadcast = { [weak self] results in self?.broadcast(results) } }
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
@@ -140,6 +140,14 @@ final class NodeDriver: @unchecked Sendable {
         if let summary = start.writer.schemaWatch.summary { notify(.schemaChanged(summary)) }
         bootstrap?.resolve()
         addressMonitor?.start()
+    }
+
+    /// Called on the writer's thread, so that versions are broadcast in commit order.
+    private func broadcast(_ results: [Result<TransactionOutcome, StoreError>]) {
+        for case .success(let outcome) in results where !outcome.chunks.isEmpty {
+            loop.leave { [self, chunks = outcome.chunks] in transactionCommitted(chunks) }
+        }
+        commits.ring()
     }
 
     /// Stops handling events. Replies to outstanding store tasks are ignored.

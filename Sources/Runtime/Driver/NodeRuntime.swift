@@ -246,23 +246,15 @@ public final class NodeRuntime: Sendable {
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         writer.transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout) { [self] result in
-            transactionEnded(result) { writer.schemaWatch.hold($0, of: id, timeout: timeout, answer: answer) }
+            if case .failure(let error) = result { transactionFailed(error) }
+            writer.schemaWatch.hold(result, of: id, timeout: timeout, answer: answer)
         }
     }
 
-    /// Counts a local transaction, answers its client, and broadcasts its changes.
-    func transactionEnded(
-        _ result: Result<TransactionOutcome, StoreError>, answer: (Result<TransactionOutcome, StoreError>) -> Void = { _ in }
-    ) {
-        if case .failure(let error) = result { refusedWrites.withLock { $0[NodeMetrics.Refusal(error), default: 0] += 1 } }
-        answer(result)
-        // Posted from the writer's thread, so that versions are broadcast in commit order. `CommitNotifier` wakes the loop.
-        switch result {
-        case .success(let outcome):
-            if !outcome.chunks.isEmpty { driver.loop.leave { [driver] in driver.transactionCommitted(outcome.chunks) } }
-        case .failure(let error):
-            if error.isOutOfSpace || error.isLocked { driver.loop.execute { [driver] in driver.writeFailed("\(error)") } }
-        }
+    /// Counts a refused transaction, and reports a storage problem to the node.
+    func transactionFailed(_ error: StoreError) {
+        refusedWrites.withLock { $0[NodeMetrics.Refusal(error), default: 0] += 1 }
+        if error.isOutOfSpace || error.isLocked { driver.loop.execute { [driver] in driver.writeFailed("\(error)") } }
     }
 
     /// Starts a query. The columns are known when this returns, and rows follow at the consumer's pace.

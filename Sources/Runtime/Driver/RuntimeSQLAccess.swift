@@ -43,6 +43,8 @@ struct RuntimeSQLAccess: SQLAccess {
         node.subscriptions.follow(table, by: bearer, into: sink)
     }
 
+    func deliverCommits(then done: @escaping @Sendable (Bool) -> Void) { node.subscriptions.deliverCommits(then: done) }
+
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void {
         // The first subscriber makes the node start keeping a change history.
         if let rights = bearer?.rights, rights.hasNoSubscribers {

@@ -47,7 +47,7 @@ extension RuntimeSQLAccess: SessionSQLAccess {
             if let rights = bearer?.rights, rights.write == .named([]), !rights.changesSchema {
                 mailbox.end(because: .forbidden("the token \(rights.name) may not write any table", sql: nil), isAnswered: true)
             } else {
-                WriteLease(mailbox: mailbox, writer: node.writer, terms: terms) { [node] in node.transactionEnded($0) }.submit()
+                WriteLease(mailbox: mailbox, writer: node.writer, terms: terms) { [node] in node.transactionFailed($0) }.submit()
             }
         }
         return mailbox

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -108,7 +109,7 @@ private struct ReadSnapshot {
     }
 
     private mutating func serve(_ connection: ReaderConnection) throws(StoreError) {
-        while let request = try mailbox.next(until: .now + TransactionMailbox.idleLimit, entering: connection.gate) {
+        while let request = try mailbox.next(until: .now + LeaseBudget.idleLimit, entering: connection.gate) {
             switch request {
             case .run(let statements, let timeout, _, let answer):
                 let result = Result { () throws(StoreError) in
@@ -129,7 +130,7 @@ private struct ReadSnapshot {
                 return answer(.success(TransactionOutcome(results: [], version: nil, timestamp: HybridTimestamp(ntp64: 0), chunks: [])))
             }
         }
-        throw TransactionMailbox.idleError
+        throw LeaseBudget.idleError
     }
 
     private mutating func advance(_ query: RunningQuery) {

@@ -7,9 +7,6 @@ import PatinaStore
 final class TransactionMailbox: SQLTransaction {
     /// A session sends its next request after the previous answer, so only resumed queries add to the queue.
     private static let requestLimit = 1_024
-    /// A transaction whose client is silent for this long is rolled back even if nothing waits, because it prevents WAL checkpoints.
-    static let idleLimit = Duration.seconds(300)
-    static let idleError = StoreError.timedOut("the transaction was rolled back, because it was idle for \(idleLimit)")
 
     enum Request: Sendable {
         case run([Statement], timeout: Duration?, isRestricted: Bool, answer: @Sendable (Result<[StatementResult], StoreError>) -> Void)

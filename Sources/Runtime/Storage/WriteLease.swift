@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -8,68 +9,76 @@ import PatinaStore
 /// Nothing else writes meanwhile, not even a merge. While other jobs wait, the lease therefore has a budget for waiting on its client, and
 /// the writer's usual turn for its whole duration. An idle timeout alone would let a client that sends something now and then stay forever.
 struct WriteLease: Sendable {
-    /// How often an idle lease checks whether other jobs wait.
-    private static let checkInterval = Duration.milliseconds(10)
+    /// A lease that has ended, and waits for the sync.
+    struct Ending {
+        let lease: WriteLease
+        /// The request that ended it.
+        var last: TransactionMailbox.Request?
+        /// Set once it is prepared.
+        var participant: (any CommitParticipant)?
+
+        func answer(_ result: Result<TransactionOutcome, StoreError>) {
+            switch result {
+            case .success:
+                lease.mailbox.end(because: .closed, isAnswered: true)
+                if case .commit(_, let answer) = last { lease.writer.schemaWatch.hold(result, of: .next(), timeout: nil, answer: answer) }
+            case .failure(let error):
+                lease.mailbox.end(because: error, isAnswered: last != nil)
+                last?.fail(error)
+                // A client's own rollback is no refused write.
+                if last != nil || error != .interrupted { lease.failed(error) }
+            }
+        }
+    }
+
+    typealias Turn = LeaseTurn<WriterLeaseDriver>
 
     let mailbox: TransactionMailbox
     let writer: WriterThread
     let terms: LeaseTerms
     /// Called on the writer's thread, after the client has its answer.
-    let finished: @Sendable (Result<TransactionOutcome, StoreError>) -> Void
+    let failed: @Sendable (StoreError) -> Void
 
     func submit() {
         let id = JobID.next()
         mailbox.setWithdrawal { [writer] in writer.cancel(id) }
-        var job = WriterJob(id: id, timeout: nil, work: .alone(hold)) { [mailbox] in mailbox.end(because: $0, isAnswered: false) }
+        var job = WriterJob(id: id, timeout: nil, work: .lease(self)) { [mailbox] in mailbox.end(because: $0, isAnswered: false) }
         job.leaseHolder = terms.holder
         writer.submit(job, to: .local)
     }
 
-    @Sendable private func hold(_ store: Store) {
+    func hold(_ turn: Turn, _ store: Store) {
         mailbox.setWithdrawal(nil)
-        // Each request enters the gate itself, so that an interrupted query does not affect the next one.
-        writer.gate.leave()
-        var last: TransactionMailbox.Request?
-        var prepared: (any CommitParticipant)?
-        let result = Result { () throws(StoreError) in
-            try store.transactInteractively(by: mailbox.bearer) { transaction throws(StoreError) in
-                if let (tables, counts) = terms.reads, try transaction.mayHaveChanged(tables, since: counts) { throw .serializationFailure }
-                try serve(transaction, store, &last)
-                guard case .commit(let participant?, _) = last else { return }
+        var ending = Ending(lease: self)
+        do throws(StoreError) {
+            try turn.begin(by: mailbox.bearer)
+            if let (tables, counts) = terms.reads, try turn.group.mayHaveChanged(tables, since: counts) { throw .serializationFailure }
+            try serve(turn, store, &ending.last)
+            if case .commit(let participant?, _) = ending.last {
                 try participant.prepare()
-                prepared = participant
+                ending.participant = participant
             }
+            turn.finish(ending, isLast: ending.participant != nil)
+        } catch {
+            turn.fail(ending, error)
         }
-        prepared?.finish(isCommitted: (try? result.get()) != nil)
-        writer.schemas.publish(store)
-        switch result {
-        case .success:
-            writer.state.withLock { ($0.commits, $0.committedTransactions) = ($0.commits + 1, $0.committedTransactions + 1) }
-            mailbox.end(because: .closed, isAnswered: true)
-            if case .commit(_, let answer) = last { writer.schemaWatch.hold(result, of: .next(), timeout: nil, answer: answer) }
-        case .failure(let error):
-            mailbox.end(because: error, isAnswered: last != nil)
-            last?.fail(error)
-        }
-        // A client's own rollback is no refused write.
-        if last != nil || result != .failure(.interrupted) { finished(result) }
-        writer.state.withLock { $0.answered }?()
     }
 
     /// Returns to commit, and throws to roll back.
     ///
     /// - Parameter last: the request that ended the transaction, which is answered afterwards.
-    private func serve(_ transaction: InteractiveTransaction, _ store: Store, _ last: inout TransactionMailbox.Request?) throws(StoreError)
-    {
+    private func serve(_ turn: Turn, _ store: Store, _ last: inout TransactionMailbox.Request?) throws(StoreError) {
         var (schema, revision) = (writer.schemas.current, store.schemaRevision)
         if writer.schemas.revision(of: store) == nil { schema = try writer.schemas.read(store, after: schema) }
         mailbox.publish(schema)
         var budget = LeaseBudget(contention: terms.contention, turn: writer.bounds.turn, now: .now)
         while true {
-            let request = try mailbox.next(until: .now + Self.checkInterval, entering: writer.gate, turn: budget.turn)
+            let check = Instant.now + LeaseBudget.checkInterval
+            let request = try mailbox.next(until: min(check, turn.schedule.deadline ?? check), entering: writer.gate, turn: budget.turn)
+            if request == nil { try turn.wait() }
             let (isWanted, hasWrites, isEnding) = writer.state.withLock { (!$0.queue.isEmpty, $0.queue.hasWrites, $0.isEnding) }
             budget.waited(
-                until: .now, isWanted: isWanted || isEnding || transaction.delaysSubscribers, isUrgent: hasWrites || isEnding,
+                until: .now, isWanted: isWanted || isEnding || turn.group.delaysSubscribers, isUrgent: hasWrites || isEnding,
                 clientWait: isEnding ? nil : mailbox.takeClientWait(), hasRequest: request != nil)
             last = request
             if case .commit = request { return }
@@ -79,14 +88,14 @@ struct WriteLease: Sendable {
                 throw isEnding ? .closed : excess
             }
             guard let request else { continue }
-            let result = run(request, transaction)
+            let result = run(request, turn)
             mailbox.finishRequest()
             budget.ran(until: .now, isWanted: writer.state.withLock { !$0.queue.isEmpty })
             if case .failure(.interrupted) = result, let excess = budget.excess {
                 writer.logEviction(because: excess)
                 throw excess
             }
-            if case .failure(let error) = result, !transaction.isOpen { throw error }
+            if case .failure(let error) = result, !turn.group.isOpen { throw error }
             if store.schemaRevision != revision {
                 (schema, revision) = (try writer.schemas.read(store, after: schema), store.schemaRevision)
                 mailbox.publish(schema)
@@ -96,16 +105,14 @@ struct WriteLease: Sendable {
         }
     }
 
-    private func run(_ request: TransactionMailbox.Request, _ transaction: InteractiveTransaction) -> Result<[StatementResult], StoreError>
-    {
+    private func run(_ request: TransactionMailbox.Request, _ turn: Turn) -> Result<[StatementResult], StoreError> {
         func run(_ statements: [Statement], _ timeout: Duration?) -> Result<[StatementResult], StoreError> {
             var texts = statements.makeIterator()
-            return Result { () throws(StoreError) in try transaction.run(statements) { writer.gate.allow(timeout, for: texts.next()?.sql) }
-            }
+            return turn.run(statements) { writer.gate.allow(timeout, for: texts.next()?.sql) }
         }
         switch request {
         case .run(let statements, let timeout, let isRestricted, _):
-            return isRestricted ? run(statements, timeout) : transaction.unrestricted { run(statements, timeout) }
+            return isRestricted ? run(statements, timeout) : turn.group.unrestricted { run(statements, timeout) }
         case .query(let query): return run([query.statement], query.timeout)
         case .resume, .commit: return .success([])
         }

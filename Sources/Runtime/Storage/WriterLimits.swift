@@ -1,3 +1,5 @@
+import PatinaHost
+
 /// The limits of the writer's queues and of group commits.
 public struct WriterLimits: Hashable, Sendable {
     /// Local transactions that may wait. Further ones fail with `StoreError.busy`.
@@ -6,10 +8,7 @@ public struct WriterLimits: Hashable, Sendable {
     var operations = 4_096
     /// Local transactions that may run in a row while a merge waits. Without this limit, busy clients would starve replication.
     var localStreak = 16
-    /// The maximum size of a group commit. The first transaction, and any merge, waits for the whole group.
-    var group = 64
-    /// No transaction joins a group that is older than this.
-    var groupDuration = Duration.milliseconds(20)
+    var group = CommitSchedule.Limits()
     /// How long a local transaction may block other writes, including merges, whatever its own timeout; nil for no limit. It may run longer
     /// while nothing else waits.
     public var turn: Duration? = .seconds(60)

@@ -10,6 +10,8 @@ struct WriterJob: Sendable {
         case alone(@Sendable (Store) -> Void)
         /// A local transaction. Those that wait together share a commit, and each gets its own result afterwards.
         case transaction([Statement], key: RequestKey? = nil, answer: @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
+        /// An interactive transaction. Those that wait together may share a commit too.
+        case lease(WriteLease)
     }
 
     let id: JobID
@@ -38,7 +40,7 @@ struct WriterJob: Sendable {
 
     var isTransaction: Bool {
         switch work {
-        case .alone: false
+        case .alone, .lease: false
         case .transaction: true
         }
     }
@@ -46,7 +48,7 @@ struct WriterJob: Sendable {
 
 /// The writer's priority queue, with three lanes: administration first, then local transactions, then the node's store tasks.
 ///
-/// A lease may take long, so all other jobs that wait at its end run before the next lease. They therefore wait for at most one.
+/// A lease may take long, so all other jobs that wait at the end of a turn of leases run before the next such turn.
 ///
 /// It is a plain value, so that its order and limits can be tested without threads.
 struct WriterQueue: Sendable {
@@ -176,6 +178,14 @@ struct WriterQueue: Sendable {
         local.popFirst()
         streak = hasOperations ? streak + 1 : 0
         return next
+    }
+
+    /// The next lease for a turn of leases that has started, unless a control job waits. One that has read in a snapshot cannot join,
+    /// because its reads are validated against committed changes only.
+    mutating func nextLeaseOfGroup() -> WriteLease? {
+        guard control.isEmpty, case .lease(let lease) = local.first?.work, lease.terms.reads == nil else { return nil }
+        local.popFirst()
+        return lease
     }
 
     /// Removes a queued local transaction; nil if it is not in the queue.

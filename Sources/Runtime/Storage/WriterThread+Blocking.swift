@@ -30,11 +30,3 @@ extension WriterThread {
         return .exceeded(turn: turn)
     }
 }
-
-extension StoreError {
-    static func exceeded(turn: Duration) -> StoreError {
-        .timedOut(
-            "the transaction took more than \(turn) while other writes were waiting (perf.sql_tx_timeout); split it into "
-                + "smaller transactions")
-    }
-}

@@ -41,8 +41,10 @@ final class WriterThread: Sendable {
         var loan: Loan?
         /// The job that it read from that client.
         var asked: JobID?
-        /// Called after the results of a group commit were delivered.
-        var answered: (@Sendable () -> Void)?
+        /// Passes the results of a commit to the node, which broadcasts them.
+        var broadcast: (@Sendable ([Result<TransactionOutcome, StoreError>]) -> Void)?
+        /// `CommitSchedule.syncTime` after the last turn of leases.
+        var syncTime = Duration.zero
     }
 
     enum Phase: Sendable {
@@ -84,6 +86,7 @@ final class WriterThread: Sendable {
     let bounds: WriterLimits
     private let maintenance: MaintenanceConfiguration
     let gate: InterruptGate
+    private let feed: CommitFeed?
     private let fatal: OneShot<StoreError>
     /// All local transactions that were accepted have run.
     private let drained = OneShot<Void>()
@@ -92,14 +95,14 @@ final class WriterThread: Sendable {
 
     private init(
         _ interrupter: Interrupter, bounds: WriterLimits, maintenance: MaintenanceConfiguration, watchdog: Watchdog,
-        fatal: OneShot<StoreError>, schemaWatch: SchemaWatch
+        fatal: OneShot<StoreError>, schemaWatch: SchemaWatch, feed: CommitFeed?
     ) {
         let state = Monitor(State(queue: WriterQueue(bounds: bounds)))
         self.state = state
         self.bounds = bounds
         self.maintenance = maintenance
         gate = InterruptGate(interrupter, watchdog: watchdog) { state.withLock { $0.isShared || !$0.queue.isEmpty } }
-        (self.fatal, self.schemaWatch) = (fatal, schemaWatch)
+        (self.fatal, self.schemaWatch, self.feed) = (fatal, schemaWatch, feed)
     }
 
     // MARK: Start
@@ -121,7 +124,7 @@ final class WriterThread: Sendable {
                         try store.watchClock(against: bootTime)
                         let writer = WriterThread(
                             store.interrupter, bounds: bounds, maintenance: maintenance, watchdog: watchdog, fatal: fatal,
-                            schemaWatch: SchemaWatch(isEnabled: options.sharedSchema.isEnabled))
+                            schemaWatch: SchemaWatch(isEnabled: options.sharedSchema.isEnabled), feed: options.feed)
                         opened = try writer.describe(store)
                     } catch {
                         store.close()
@@ -207,9 +210,11 @@ final class WriterThread: Sendable {
         switch job.work {
         case _ where !job.isPlanned(for: schemas.revision(of: store)):
             job.abandon(.outdatedPlan)
-        case .alone(let run):
+        case .lease(let lease):
             // An interactive transaction cannot be run again, and it is not known which tables it will write.
-            if job.isLease, store.migrations.isHoldingTables, park(job) { break }
+            if store.migrations.isHoldingTables, park(job) { break }
+            runLeases(from: lease, store)
+        case .alone(let run):
             gate.allow(job.timeout)
             run(store)
         case .transaction(let statements, let key, let answer):
@@ -228,36 +233,46 @@ final class WriterThread: Sendable {
         _ answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void,
         _ store: Store
     ) {
-        let began = Instant.now
+        var now = Instant.now
+        var schedule = CommitSchedule(bounds.group, now: now)
         var answers: [(WriterJob, @Sendable (Result<TransactionOutcome, StoreError>) -> Void)] = []
+        feed?.holdSignal()
         let results = store.transactTogether {
+            defer { schedule.handle(.began, now: now) }
             if answers.isEmpty {
                 answers.append((first, answer))
                 return transaction
             }
-            guard answers.count < bounds.group, Instant.now - began < bounds.groupDuration, let job = nextOfGroup(in: store) else {
-                return nil
-            }
+            now = .now
+            guard schedule.admits(at: now), let job = nextOfGroup(in: store) else { return nil }
             guard case .transaction(let statements, let key, let answer) = job.work else {
                 preconditionFailure("a group must contain only transactions")
             }
             answers.append((job, answer))
             return shared(job, statements, key)
         }
-        schemas.publish(store)
-        let succeeded = results.count { if case .success = $0 { true } else { false } }
-        let answered = state.withLock { state in
-            if succeeded > 0 { state.commits += 1 }
-            state.committedTransactions += UInt64(succeeded)
-            return state.answered
-        }
+        announce(results, store)
         for ((job, answer), result) in zip(answers, results) {
             if case .failure(let error) = result, error.isMigrationConflict, park(job) {
                 continue
             }
             answer(result.mapError { explained($0, job.id) })
         }
-        answered?()
+    }
+
+    /// Counts a commit, and wakes the node and then the subscription thread. Call it before answering the clients, because the peers have
+    /// the longest way to go.
+    func announce(_ results: [Result<TransactionOutcome, StoreError>], _ store: Store) {
+        let succeeded = results.count { if case .success = $0 { true } else { false } }
+        let broadcast = state.withLock { state in
+            if succeeded > 0 { state.commits += 1 }
+            state.committedTransactions += UInt64(succeeded)
+            state.isShared = false
+            return state.broadcast
+        }
+        broadcast?(results)
+        feed?.releaseSignal()
+        schemas.publish(store)
     }
 
     /// A transaction can be interrupted while it runs, but not during the shared commit.

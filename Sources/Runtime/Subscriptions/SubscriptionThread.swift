@@ -17,6 +17,7 @@ final class SubscriptionThread: Sendable {
         case leave(JobID)
         case summarize(OneShot<[SubscriptionSummary]?>)
         case weigh(OneShot<Void>)
+        case deliver(@Sendable (Bool) -> Void)
     }
 
     private struct State: Sendable {
@@ -25,6 +26,8 @@ final class SubscriptionThread: Sendable {
         /// The number of turns started, and whether the last one still holds its snapshot.
         var turns: UInt64 = 0
         var isInTurn = false
+        /// The last turn could not read the database.
+        var hasFailed = false
         var isStopping = false
         var longQueries: LongQueries?
         /// The thread's last load report, and the pending request for a new one.
@@ -134,8 +137,11 @@ final class SubscriptionThread: Sendable {
             if let damage = subscriptions.damage { fatal.complete(damage) }
             switch next(subscriptions, notBefore: rested) {
             case .commands(let commands):
+                let isAwaited = commands.contains { if case .deliver = $0 { true } else { false } }
                 // A client that has just seen a new table may subscribe to it.
-                if feed.hasNewSchema { turn(subscriptions, &failures, logger) }
+                if feed.hasNewSchema || isAwaited && state.withLock({ $0.hasChanges || $0.hasFailed }) {
+                    turn(subscriptions, &failures, logger)
+                }
                 for command in commands {
                     switch command {
                     case .subscribe(let id, let request, let sink, let bearer):
@@ -148,6 +154,7 @@ final class SubscriptionThread: Sendable {
                     case .finish(let number, let result, let took): subscriptions.finish(number, result, took: took)
                     case .leave(let id): if let number = clients.removeValue(forKey: id) { subscriptions.leave(number) }
                     case .summarize(let promise): promise.complete(subscriptions.summaries())
+                    case .deliver(let done): done(state.withLock { !$0.hasFailed })
                     case .weigh(let promise):
                         let load = subscriptions.loads()
                         state.withLock { ($0.load, $0.weighing) = (load, nil) }
@@ -196,7 +203,8 @@ final class SubscriptionThread: Sendable {
             $0.turns += 1
             $0.isInTurn = true
         }
-        defer { state.withLock { $0.isInTurn = false } }
+        var error: StoreError?
+        defer { state.withLock { ($0.isInTurn, $0.hasFailed) = (false, error != nil) } }
         let opener = SnapshotOpener(subscriptions)
         feed.betweenCommits { [state] commits in
             let error = opener.open()
@@ -206,7 +214,7 @@ final class SubscriptionThread: Sendable {
             defer { state.snapshot = nil }
             return state.snapshot
         }
-        var error = snapshot.error
+        error = snapshot.error
         var evaluated = began
         if error == nil {
             error = subscriptions.take(snapshot.commits) { evaluated = .now }
@@ -267,6 +275,7 @@ final class SubscriptionThread: Sendable {
         case .subscribeToChanges(_, _, let sink, _): sink.refuse(.unavailable(reason))
         case .summarize(let promise): promise.complete(nil)
         case .weigh(let promise): promise.complete(())
+        case .deliver(let done): done(false)
         case .resume, .finish, .leave: break
         }
     }
@@ -286,6 +295,11 @@ final class SubscriptionThread: Sendable {
     /// Like `subscribe`, for all changes. The store must keep its change history.
     func subscribeToChanges(after last: UInt64?, by bearer: Bearer? = nil, into sink: any ChangeFeedSink) -> @Sendable () -> Void {
         submit { .subscribeToChanges($0, last, sink, bearer) }
+    }
+
+    /// See `SQLAccess.deliverCommits`. It does not wake the thread if that has nothing left to deliver.
+    func deliverCommits(then done: @escaping @Sendable (Bool) -> Void) {
+        if state.withLock({ $0.hasChanges || $0.isInTurn || $0.hasFailed || $0.isStopping }) { send(.deliver(done)) } else { done(true) }
     }
 
     /// Nil if the thread has exited.

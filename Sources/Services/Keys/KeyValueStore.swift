@@ -101,7 +101,9 @@ package final class KeyValueStore: Sendable {
 
     /// Waits until the mirror has all earlier commits, or has failed. Returns false on timeout.
     private func waitForMirror() async -> Bool {
-        guard await node.sql(for: .anonymous).waitForSubscribers(atMost: Self.mirrorTimeout) else { return false }
+        let isDelivered = OneShot<Bool>()
+        node.sql(for: .anonymous).deliverCommits { isDelivered.complete($0) }
+        guard await isDelivered.wait(atMost: Self.mirrorTimeout) == true else { return false }
         return await mirror.outcome.wait(atMost: Self.mirrorTimeout) != nil
     }
 

@@ -16,6 +16,7 @@ package struct NodeDiscoveryHost: DiscoveryHost {
     private let node: any NodeAccess
     private let logger: Logger
     private let prober: CheckProbe
+    private let files = FileWorker()
     private let reporter: @Sendable (OwnChecks) -> Void
 
     /// - Parameters:
@@ -44,7 +45,7 @@ package struct NodeDiscoveryHost: DiscoveryHost {
     package func sleep(for duration: Duration) async -> Bool { (try? await Task.sleep(for: duration)) != nil }
 
     package func runBlocking<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
-        await withCheckedContinuation { continuation in startThread(named: "patina-services") { continuation.resume(returning: body()) } }
+        await files.run(body)
     }
 
     package func log(_ level: HostOutput.Level, _ text: String, _ metadata: [String: String]) {

@@ -13,6 +13,8 @@ public final class SimulatedDisk {
     public var faults = Faults()
     /// Syncs since `takeSyncs` was last called.
     private var syncs = 0
+    /// The successful syncs of WAL files.
+    package private(set) var logSyncs = 0
     /// Every operation is appended here while it is not nil.
     package var recording: [DiskOperation]?
     /// If set, the power fails after this many more writes, and the last of them is torn.
@@ -179,6 +181,7 @@ public final class SimulatedDisk {
         syncs += 1
         if fails(faults.syncErrors) { return SQLITE_IOERR | 4 << 8 }
         note(.sync(path))
+        if path.hasSuffix("-wal") { logSyncs += 1 }
         return SQLITE_OK
     }
 

@@ -6,6 +6,7 @@ import PatinaStore
 extension CommandAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
+            if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
                 let agents = simulation.agents, let availability = process.core.controllers?.availability.current
             else { continue }

@@ -10,6 +10,7 @@ extension ForeignWriteAction: SimulatedFault {
         simulation.agents?.reads.isSuspended = true
         for node in nodes {
             let host = simulation.hosts[node]
+            SimulatedWriter(simulation, host).evict()
             guard let disk = host.disk else { continue }
             guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: SimulatedHost.databasePath)) else {
                 continue

@@ -5,6 +5,7 @@ import PatinaStore
 extension MigrationAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
+            if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands else { continue }
             var client = MigratingClient(simulation: simulation, host: host, process: process, store: store, firing: firing)
             do throws(StoreError) { try client.choose(from: source) } catch {

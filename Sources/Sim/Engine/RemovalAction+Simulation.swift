@@ -6,6 +6,7 @@ extension RemovalAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         // A host removes itself only if the scenario leaves no other choice.
         let candidates = (authors == nodes ? authors : authors.filter { !nodes.contains($0) }).map { simulation.hosts[$0] }
+        for host in candidates where host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
         guard let author = candidates.first(where: { $0.isUp && $0.pausedBy == 0 && $0.process?.node.ownRemoval == nil }),
             let process = author.process, let store = process.store
         else { return }

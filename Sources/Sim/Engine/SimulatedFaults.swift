@@ -103,6 +103,7 @@ extension CrashAction: SimulatedFault {
 
 extension LeaveAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
+        for node in nodes { SimulatedWriter(simulation, simulation.hosts[node]).evict() }
         for node in nodes where simulation.hosts[node].isUp {
             simulation.faultEffects.mark(firing)
             if isFinal { simulation.hosts[node].process?.isStopping = true }

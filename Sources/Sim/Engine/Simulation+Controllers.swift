@@ -25,7 +25,7 @@ extension Simulation {
                 // A stopping agent refuses the transactions that it has delayed.
                 if !process.isStopping { scheduleCommit(at: host) }
             case .migration(.send(let bytes, let address)): transport.sendMessage(bytes, from: host, to: address)
-            case .migration(.decided(let decision)): process.agent?.migration.resume.take()?(decision)
+            case .migration(.decided(let decision)): host.whenWriterIsFree { process.agent?.migration.resume.take()?(decision) }
             case .report: sendHealthReport(at: host)
             case .log(_, let text, let metadata):
                 referee.recorder?.note(host.index, .sync, metadata["reason"].map { "\(text): \($0)" } ?? text, at: clock.now)
@@ -97,7 +97,7 @@ extension Simulation {
     ///
     /// - Parameter isStarting: the process is new, and its node has not started.
     func mirror(at host: SimulatedHost, isStarting: Bool = false) {
-        guard removals != nil || agents != nil, let process = host.process, let store = process.store else { return }
+        guard removals != nil || agents != nil, !host.isLeased, let process = host.process, let store = process.store else { return }
         // The next call retries a failed read.
         let changed =
             if let trust { trust.nextRecords(at: host, in: store, isStarting: isStarting) } else { try? process.records.next(in: store) }

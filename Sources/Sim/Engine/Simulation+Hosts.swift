@@ -136,6 +136,7 @@ extension Simulation {
         referee.metrics.transactionsRefused += UInt64(host.waiting.count)
         host.waiting = []
         host.isAwaited = false
+        process.leases.processEnded()
         if mutant == .logThrownAway { host.disk?.replace([DiskFault.File.log.path: nil]) }
         host.inbox = Inbox()
         host.busyUntil = clock.now

@@ -54,6 +54,7 @@ extension Simulation {
     }
 
     package func finish() -> SimulationReport {
+        for host in hosts { SimulatedWriter(self, host).evict() }
         removals?.finish(in: self)
         // The final checks concern the running hosts.
         for host in hosts where host.isRemoved { crash(host) }

@@ -66,6 +66,7 @@ extension Simulation {
     ) -> ActorVersion? {
         for node in nodes {
             let host = hosts[node]
+            if host.pausedBy == 0 { SimulatedWriter(self, host).evict() }
             guard let process = host.process, let store = process.store, host.pausedBy == 0 else { continue }
             do throws(StoreError) {
                 guard let outcome = try act(store, node) else { continue }

@@ -5,6 +5,7 @@ import PatinaStore
 /// Applies schema changes to simulated hosts, and runs the background work that follows.
 extension Simulation {
     func changeSchema(of host: SimulatedHost, to change: SchemaChange) {
+        SimulatedWriter(self, host).evict()
         host.schemaChange = change
         host.lacksSpaceForSchema = false
         guard let store = host.process?.store else { return }

@@ -18,6 +18,7 @@ extension Simulation {
 
     /// Updates the members table. No node behaviour depends on it, so it takes no time and affects the trace only if the disk fails.
     func showMembers(_ changes: MemberChanges, at host: SimulatedHost) {
+        if host.isLeased { return host.whenWriterIsFree { [unowned self] in showMembers(changes, at: host) } }
         guard let store = host.process?.store, store.failure == nil else { return }
         do throws(StoreError) {
             try store.show(changes)

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
 import PatinaStore
@@ -22,21 +23,12 @@ extension Simulation {
         if let client = transaction.own { clientArrives(transaction, client) } else { submit(transaction) }
     }
 
-    func submit(_ transaction: PlannedTransaction) {
-        let host = hosts[transaction.node]
-        guard host.process?.isStopping == false, host.waiting.count < Self.waitingMaximum else { return refuse(at: host) }
-        host.waiting.append(transaction)
-        scheduleCommit(at: host)
-    }
+    func submit(_ transaction: PlannedTransaction) { SimulatedWriter(self, hosts[transaction.node]).submit(transaction) }
 
     func refuse(at host: SimulatedHost) {
         timeline.trace.record(.refused, host: host.index, at: clock.now)
         referee.metrics.transactionsRefused += 1
     }
-
-    /// The maximum size of a group commit and of the writer's queue, as in an agent.
-    private static let group = 64
-    private static let waitingMaximum = 1_024
 
     /// Schedules one commit for all waiting transactions.
     func scheduleCommit(at host: SimulatedHost) {
@@ -47,11 +39,13 @@ extension Simulation {
 
     /// Commits the waiting transactions as a group.
     package func transactionFinishes(at host: SimulatedHost, processID: Int) {
-        guard host.processID == processID, let process = host.process, !host.waiting.isEmpty else { return }
+        guard host.processID == processID, let process = host.process, !SimulatedWriter(self, host).advance() else { return }
         host.isAwaited = false
+        guard !host.waiting.isEmpty else { return }
         defer { if host.processID == processID, host.isUp { scheduleCommit(at: host) } }
-        let count = mutant == nil || mutant == .sharedCommitHalf ? min(host.waiting.count, Self.group) : 1
-        let group = Array(host.waiting.prefix(count))
+        let limit = mutant == nil || mutant == .sharedCommitHalf ? CommitSchedule.Limits().transactions : 1
+        let group = Array(host.waiting.prefix(limit).prefix { !$0.isInteractive })
+        let (count, syncs) = (group.count, host.logSyncs)
         host.waiting.removeFirst(count)
         if let mutant, injector.pretendsToCommit(group[0], at: host, by: mutant) { return }
         agents?.availability.beginsWriting(at: host)
@@ -59,6 +53,7 @@ extension Simulation {
         // Read this first, because a failure may end the process and change it.
         let writer = host.writer
         for (index, (transaction, result)) in zip(group, results).enumerated() {
+            if host.light == nil { agents?.commits.published(result, afterSyncs: host.logSyncs - syncs, at: host) }
             switch result {
             case .success where mutant == .sharedCommitHalf && index > 0: continue
             case .success(let outcome): committed(transaction, outcome, process, at: host)
@@ -92,7 +87,7 @@ extension Simulation {
         return results
     }
 
-    private func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
+    func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
         if changesSchemas, error.isRefusedForSchema { return refuse(at: host) }
         if let client = transaction.own, !error.isOfStorage { return clientRefused(client, at: host, scenario.stepLimit.reason(error)) }
         if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {

@@ -63,6 +63,8 @@ public final class Simulation {
     @exclusivity(unchecked) package var events: UInt64 = 0
     /// The number of hosts that are paused, slow or still working off their inbox.
     @exclusivity(unchecked) var stalledHosts = 0
+    /// Set by the first interactive transaction.
+    @exclusivity(unchecked) var hasLeases = false
     /// Created with the first in-memory database.
     package var template: StoreTemplate?
     /// The event logs of all nodes; nil unless single nodes will be replayed.
@@ -121,6 +123,7 @@ public final class Simulation {
             host.services?.end()
             host.trust.take()?.end()
             host.inbox = Inbox()
+            host.process?.leases.deferred = []
             host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
@@ -166,6 +169,7 @@ public final class Simulation {
 
     /// Processes an event immediately, bypassing the inbox.
     package func handle(_ pending: consuming SimulatorEvent) {
+        if hasLeases, SimulatedWriter.defers(pending, in: self) { return }
         switch pending {
         case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
         case .timer(let index, let processID, let timer):

@@ -15,6 +15,10 @@ package struct HostOutcome: Sendable {
     package var revertedColumns: UInt64 = 0
     package var conflicts: UInt64 = 0
     package var splitTransactions: UInt64 = 0
+    package var sharedSyncs: UInt64 = 0
+    package var earlySyncs: UInt64 = 0
+    package var restoredGroups: UInt64 = 0
+    package var evictedLeases: UInt64 = 0
     package var reverts: UInt64 = 0
     package var purgedTables: UInt64 = 0
     package var keyPurges: UInt64 = 0
@@ -51,6 +55,10 @@ package struct HostOutcome: Sendable {
         metric("host.reverted_columns", "drops of columns that `random-migration` reverted") { $0.revertedColumns },
         metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
         metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
+        metric("host.shared_syncs", "interactive transactions that shared the sync of an earlier one") { $0.sharedSyncs },
+        metric("host.early_syncs", "syncs during which a later interactive transaction stayed open") { $0.earlySyncs },
+        metric("host.restored_groups", "cancellations after which finished transactions had to be restored") { $0.restoredGroups },
+        metric("host.evicted_leases", "interactive transactions that were rolled back because others waited") { $0.evictedLeases },
         metric("host.reverts", "drops of tables that were reverted") { $0.reverts },
         metric("host.purged_tables", "times that a host purged a dropped table") { $0.purgedTables },
         metric("host.key_purges", "transactions that purged deleted keys") { $0.keyPurges },
@@ -104,6 +112,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case removedSigners = "removed signers admit nobody"
     case signers = "only add-signer makes a signer"
     case rejoining = "admitted hosts rejoin"
+    case syncedWrites = "no write is seen before its sync"
+    case finishedTransactions = "a cancellation undoes only itself"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -134,6 +144,9 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .revocations: ("a host never accepts a key or token whose revocation it has stored", "a host forgot a revocation")
         case .removedSigners: ("a removed signer admits no host after a restart", "a removed signer admitted a host")
         case .signers: ("only the hosts that an operator has chosen are signers", "a host became a signer without add-signer")
+        case .syncedWrites: ("nobody learns of a local write before it is on disk", "a write was visible before its sync")
+        case .finishedTransactions:
+            ("a cancellation leaves other clients’ finished transactions intact", "a cancellation undid another client’s transaction")
         case .rejoining: ("every admitted host rejoins by itself while a signer is left", "an admitted host stayed locked out")
         }
     }

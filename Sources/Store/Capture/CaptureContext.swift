@@ -15,6 +15,8 @@ final class CaptureContext {
     @exclusivity(unchecked) var buffer: CaptureBuffer
     /// True once the captured changes have been turned into clocks; only then may the transaction commit.
     var isFlushed = false
+    /// A client has changed a table that is not replicated. `InteractiveGroup` resets it.
+    var hasUncapturedChanges = false
     /// Why the authorizer refused the statement that is being compiled.
     @exclusivity(unchecked) var refusal: String?
     @exclusivity(unchecked) var catalog: Catalog?
@@ -121,7 +123,10 @@ final class CaptureContext {
 
     private func tableIndex(_ name: UnsafePointer<CChar>, _ catalog: Catalog) -> Int? {
         if let lastTable, strcmp(lastTable.name, name) == 0 { return lastTable.index }
-        guard let index = catalog.index(of: String(cString: name)) else { return nil }
+        guard let index = catalog.index(of: String(cString: name)) else {
+            hasUncapturedChanges = true
+            return nil
+        }
         lastTable = (Array(UnsafeBufferPointer(start: name, count: strlen(name) + 1)), index)
         return index
     }

@@ -2,6 +2,8 @@ import PatinaCore
 
 /// The replicated tables of a database, as one connection uses them. It is reloaded whenever the schema changes.
 final class Catalog {
+    /// The schema has triggers other than Patina's own; nil until it is needed.
+    var hasUserTriggers: Bool?
     /// The replicated tables, in ascending order of name.
     let tables: [Table]
     private let indexes: NameIndex

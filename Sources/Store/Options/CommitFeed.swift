@@ -10,6 +10,7 @@ public final class CommitFeed: Sendable {
         /// By name, in ascending order.
         var tables: [String] = []
         var isCommitting = false
+        var isSignalHeld = false
         var pending: [CommittedChanges] = []
         var pendingBytes = 0
         /// Callbacks that wait for the current commit to end.
@@ -101,6 +102,17 @@ public final class CommitFeed: Sendable {
 
     func endWriting() { writing.store(-1, ordering: .sequentiallyConsistent) }
 
+    /// Postpones `published` until `releaseSignal`, so that the committing thread can wake a more urgent one first.
+    package func holdSignal() { state.withLock { $0.isSignalHeld = true } }
+
+    package func releaseSignal() {
+        let isDue = state.withLock { state in
+            defer { state.isSignalHeld = false }
+            return state.isSignalHeld && !state.pending.isEmpty
+        }
+        if isDue { published() }
+    }
+
     func willCommit() { state.withLock { $0.isCommitting = true } }
 
     /// - Parameter changes: nil when the commit failed.
@@ -115,7 +127,7 @@ public final class CommitFeed: Sendable {
                 first(state.take())
                 for body in others { body([]) }
             }
-            return hasChanges
+            return hasChanges && !state.isSignalHeld
         }
         if hasChanges { published() }
     }

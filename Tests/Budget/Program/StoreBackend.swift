@@ -61,6 +61,7 @@ final class StoreBackend: ClientAccess, SQLAccess, @unchecked Sendable {
     func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches { throw .closed }
     func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void { {} }
     func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void { {} }
+    func deliverCommits(then done: @escaping @Sendable (Bool) -> Void) { done(true) }
     func subscribeToChanges(after last: UInt64?, into sink: any ChangeFeedSink) async throws(StoreError) -> @Sendable () -> Void { {} }
     func confirm(
         _ version: UInt64, by wanted: ConfirmationRequest.Wanted, isRegional: Bool, timeout: Duration

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaSim

@@ -38,6 +38,7 @@ final class AgentChecks {
         positions = PositionChecker(findings, hosts: hosts)
     }
 
+    var commits: CommitChecker { CommitChecker(findings: findings) }
     var clock: VirtualClock { findings.clock }
 
     var outcome: HostOutcome {
@@ -56,7 +57,7 @@ final class AgentChecks {
     /// A client reads at a host. That happens once a second, and whenever the store has done something that could split a transaction.
     func read(at host: SimulatedHost, losses: SchemaLosses) {
         reads.check(host, losses: losses)
-        if !reads.isSuspended { migrations.read(at: host) }
+        if !reads.isSuspended, !host.isLeased { migrations.read(at: host) }
         positions.check(host)
     }
 

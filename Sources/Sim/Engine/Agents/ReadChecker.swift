@@ -21,10 +21,9 @@ final class ReadChecker {
     }
 
     func check(_ host: SimulatedHost, losses: SchemaLosses) {
-        guard let process = host.process, let store = process.store else { return }
+        guard let process = host.process, let store = process.store, let ledger = host.ledger else { return }
         let mayHaveLostCommits = host.isDamaged && host.settings.machine.synchronous == .normal
         if process.node.hasSplitGroups || store.hasWaivedOverdue || mayHaveLostCommits { isSuspended = true }
-        let ledger = store.ledger
         guard !isSuspended, ledger.fingerprint != read[host.index].fingerprint, !process.node.skipsRefusals(at: findings.clock.now),
             host.disk.map({ !$0.isDead && $0.faults.readErrors == 0 }) ?? true
         else { return }

@@ -8,7 +8,7 @@ extension SimulatedHost: ObservedNode {
     package var isUp: Bool { process != nil }
     package var generation: UInt64? { process.flatMap { $0.store?.generation ?? light?.generation } }
     /// For a light store this is the node's ledger. See `StoreChecker.checkLightStore`.
-    package var ledger: VersionLedger? { process.map { $0.store?.ledger ?? $0.node.ledger } }
+    package var ledger: VersionLedger? { process.map { $0.leases.syncedLedger ?? $0.store?.ledger ?? $0.node.ledger } }
     /// The highest version of the host's own actor in its store.
     var ownHead: UInt64 { process?.store?.ledger.head(of: identity) ?? UInt64(light?.versionLog.places(of: identity).count ?? 0) }
     package var believedLedger: VersionLedger? { process?.node.ledger }
@@ -34,6 +34,7 @@ extension SimulatedHost {
 
     func contentDigest() throws(UnreadableContent) -> Fingerprint? {
         guard let process, let store = process.store else { return nil }
+        guard !isLeased else { throw UnreadableContent("an interactive transaction is open") }
         // Do not cache for a failing disk, where every read consumes random numbers.
         let state = hasFailingDisk ? nil : VerifiedState(store)
         if let known = process.content, known.of == state { return known.digest }

@@ -19,6 +19,7 @@ extension SimulatedHost {
         host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey || credentials != nil)
         host.store.wallClock = { wall.nanoseconds }
         (host.store.identity, host.store.simulated, host.store.synchronous) = (identity, true, machine.synchronous)
+        if machine.mutant == .syncsSkipped { host.store.synchronous = .normal }
         (host.store.tombstoneRetention, host.store.latestWriteWins) = (machine.tombstoneRetention, settings.latestWriteWins)
         if machine.isAgent {
             host.store.builtIn = BuiltInTables(later: AgentTables.all.map(\.file))

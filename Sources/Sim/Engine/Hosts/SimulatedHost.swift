@@ -109,6 +109,8 @@ package final class SimulatedHost {
     @exclusivity(unchecked) var diskRandom: Random
     /// The random stream for `transportTime()`.
     @exclusivity(unchecked) private var transportRandom: Random
+    /// The random stream for interactive clients.
+    var clientRandom: Random
     private(set) var nodeRandom: Random
 
     package var sessions: [SessionID: SessionEnd] = [:]
@@ -139,6 +141,7 @@ package final class SimulatedHost {
         identity = ActorID.random(using: &identities)
         diskRandom = random.fork("disk")
         transportRandom = random.fork("transport")
+        clientRandom = random.fork("clients")
         nodeRandom = random.fork("node")
     }
 
@@ -195,6 +198,7 @@ package final class SimulatedHost {
         diskRandom = random.fork("disk")
         transportRandom = random.fork("transport")
         nodeRandom = random.fork("node")
+        clientRandom = random.fork("clients")
         disk?.reseed(nodeRandom.fork("disk"))
     }
 
@@ -227,6 +231,7 @@ package final class Process {
     /// The process is shutting down and accepts no transactions.
     var isStopping = false
     var records: ClusterRecordCursor
+    let leases = ProcessLeases()
 
     init(core: Host, store: Store?, queries: HostSubscriptions? = nil) {
         self.core = core

@@ -34,7 +34,7 @@ final class StoreChecker {
     }
 
     private func checkBookkeeping(of store: Store, at host: SimulatedHost) {
-        guard referee.checks.watches(.bookkeepingMatchesRows) else { return }
+        guard referee.checks.watches(.bookkeepingMatchesRows), !host.isLeased else { return }
         // Skip the check if nothing was written since it last passed.
         if let state = VerifiedState(store), host.process?.verified == state { return }
         do throws(StoreError) {

@@ -84,7 +84,8 @@ public struct FaultKey: Sendable {
 extension Scenario {
     /// True if hosts have simulated disks instead of in-memory databases, because of a disk fault or a key of `[node]`.
     package var hasDisks: Bool {
-        node.machine.hasDisk || node.machine.isAgent || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } }
+        node.machine.hasDisk || node.machine.isAgent || node.machine.interactiveShare > 0
+            || faults.contains { fault in FaultKind.disks.contains { $0.name == fault.kind } }
     }
 
     /// True if the run could observe the table `__patina_members`, or the disk writes that maintain it.

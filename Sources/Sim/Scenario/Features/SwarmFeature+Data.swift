@@ -23,6 +23,20 @@ extension SwarmFeature {
             // Most of these find no row.
             draw.workload("delete", ("every", "1s"), ("confirm", "1"), ("keys", #"{ dist = "uniform", n = 1000 }"#))
         },
+        SwarmFeature(
+            name: "interactive", metrics: ["host.shared_syncs", "host.early_syncs", "host.restored_groups", "host.evicted_leases"]
+        ) { draw in
+            let (node, start) = ("node:\(draw.random.below(draw.nodes))", draw.moment())
+            // A long handover needs its burst of writes to commit before the restart.
+            draw.set("node.interactive", draw.has("long-handovers") ? "10%" : "90%")
+            draw.set("node.lease_timeout", "30ms")
+            // Transactions share a sync only if they wait together.
+            let window = (from: Quantity.print(start), to: Quantity.print(start + .milliseconds(15)))
+            let keys = ("keys", #"{ dist = "uniform", n = 20 }"#)
+            draw.workload("upsert", ("rate", "2000/s"), keys, ("at", node), ("from", window.from), ("to", window.to))
+            let (feature, kind) = draw.pick(("power-losses", "power-loss"), ("power-losses", "torn-write"), ("disk-errors", "disk-full"))
+            if draw.has(feature) { draw.fault(kind, at: start + .milliseconds(5 + draw.random.below(40)), [("select", node)]) }
+        },
         SwarmFeature(name: "subscriptions", faultKinds: ["client-away", "client-slow"], metrics: ["subscription.count"]) { draw in
             draw.workload("subscribe", ("at", "node:0-1"), ("query", "SELECT id, name FROM items WHERE id < 20"))
             for kind in ["client-away", "client-slow"] { draw.sometimes(kind, ("select", "node:0-1")) }

@@ -13,7 +13,8 @@ struct NodeKey: Sendable {
     let text: @Sendable (NodeSettings) -> String
 
     /// All keys, in the order of the canonical form.
-    static let all: [NodeKey] = [defaults] + membership + broadcast + sync + limits + machine + database + network + lifecycle + controllers
+    static let all: [NodeKey] =
+        [[defaults], membership, broadcast, sync, limits, machine, database, network, lifecycle, controllers, leases].flatMap { $0 }
 
     static let defaultsKey = "defaults"
     static let lifetimeKey = "ca.lifetime"
@@ -37,7 +38,7 @@ struct NodeKey: Sendable {
         return name != Self.copyKey || settings.machine.copies || settings.sync.copyBytes == 0
     }
 
-    private static let optional = (lifecycle + controllers).map(\.name)
+    private static let optional = (lifecycle + controllers + leases).map(\.name)
 
     /// It replaces all settings, so `read` takes it first.
     private static let defaults = NodeKey(name: defaultsKey, example: "\"agent\" or \"node\"") { value, settings in
@@ -66,6 +67,18 @@ struct NodeKey: Sendable {
         } text: {
             TOMLText.quote($0.certificateSeconds.map { Quantity.print(Duration.seconds($0)) } ?? "none")
         },
+    ]
+
+    private static let leases: [NodeKey] = [
+        NodeKey(name: "interactive", example: "a share like \"50%\"") { value, settings in
+            guard case .string(let text) = value, let share = Quantity.share(text) else { return false }
+            settings.machine.interactiveShare = share
+            return true
+        } text: {
+            TOMLText.quote(Quantity.print(share: $0.machine.interactiveShare))
+        },
+        durations("think_time", \.machine.thinkTime),
+        duration("lease_timeout", \.machine.leaseTimeout),
     ]
 
     private static let membership: [NodeKey] = [

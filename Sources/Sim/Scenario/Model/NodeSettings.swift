@@ -72,6 +72,12 @@ public struct NodeSettings: Hashable, Sendable {
         /// True if the node runs the controllers of an agent, on a simulated disk.
         package var isAgent = false
         package var mutant: ScenarioMutant?
+        /// The share of the built-in workloads' transactions that are interactive, in parts per million.
+        package var interactiveShare: UInt32 = 0
+        /// How long their clients take for each request.
+        package var thinkTime: ClosedRange<Duration> = .microseconds(50)...(.microseconds(1_200))
+        /// As an agent's `api.pg.lease_timeout`.
+        package var leaseTimeout = Duration.seconds(5)
         /// How long a process is busy with one event.
         public var eventTime: Duration = .zero
         /// The processing time of a datagram or message at both ends together: encryption, system calls and scheduling.

@@ -13,6 +13,8 @@ package struct PlannedTransaction {
     package var own: SQLWorkloadTransaction?
     /// The number of other nodes that must confirm it.
     package fileprivate(set) var confirmations = 0
+    /// Its client holds the writer, and sends the statements one by one.
+    package var isInteractive = false
 
     package struct SchemaStep: Sendable {
         /// The affected nodes, in ascending order.

@@ -1,10 +1,15 @@
 import PatinaProtocol
 import PatinaStore
 
-/// Accounts for the time that a `WriteLease` keeps other jobs waiting.
-struct LeaseBudget {
+/// Accounts for the time that a lease keeps other jobs waiting.
+package struct LeaseBudget {
+    /// How often an idle lease checks whether other jobs wait.
+    package static let checkInterval = Duration.milliseconds(10)
+    /// A transaction whose client is silent for this long is rolled back even if nothing waits, because it prevents WAL checkpoints.
+    package static let idleLimit = Duration.seconds(300)
+    package static let idleError = StoreError.timedOut("the transaction was rolled back, because it was idle for \(idleLimit)")
     /// How long administration and housekeeping wait in total for an idle client, unless `contention` is longer.
-    static let housekeepingWait = Duration.seconds(30)
+    package static let housekeepingWait = Duration.seconds(30)
 
     private let contention: Duration
     private let wholeTurn: Duration?
@@ -16,7 +21,7 @@ struct LeaseBudget {
     /// The part of `idle` during which writes or merges waited.
     private var urgentIdle = Duration.zero
 
-    init(contention: Duration, turn: Duration?, now: Instant) {
+    package init(contention: Duration, turn: Duration?, now: Instant) {
         self.contention = contention
         wholeTurn = turn
         self.now = now
@@ -24,12 +29,12 @@ struct LeaseBudget {
     }
 
     /// How long the next statement may run while other jobs wait; nil for no limit.
-    var turn: Duration? { wholeTurn.map { max($0 - total, .zero) } }
+    package var turn: Duration? { wholeTurn.map { max($0 - total, .zero) } }
 
     /// - Parameters:
     ///   - isUrgent: the waiting jobs include a write or a merge.
     ///   - clientWait: the part of the time that the session spent waiting for its client; nil for all of it.
-    mutating func waited(until end: Instant, isWanted: Bool, isUrgent: Bool = true, clientWait: Duration? = nil, hasRequest: Bool) {
+    package mutating func waited(until end: Instant, isWanted: Bool, isUrgent: Bool = true, clientWait: Duration? = nil, hasRequest: Bool) {
         let clientWait = clientWait ?? end - now
         if isWanted { (total, idle) = (total + (end - now), idle + clientWait) }
         if isWanted, isUrgent { urgentIdle += clientWait }
@@ -37,13 +42,13 @@ struct LeaseBudget {
         if hasRequest { lastRequest = end }
     }
 
-    mutating func ran(until end: Instant, isWanted: Bool) {
+    package mutating func ran(until end: Instant, isWanted: Bool) {
         if isWanted { total += end - now }
         (now, lastRequest) = (end, end)
     }
 
     /// Why the lease must end; nil while it may continue.
-    var excess: StoreError? {
+    package var excess: StoreError? {
         if urgentIdle > contention {
             return .timedOut(
                 "the transaction was rolled back, because other writes waited \(contention) in total for its client "
@@ -55,6 +60,14 @@ struct LeaseBudget {
                     + "raise api.pg.lease_timeout")
         }
         if let wholeTurn, total > wholeTurn { return .exceeded(turn: wholeTurn) }
-        return now - lastRequest > TransactionMailbox.idleLimit ? TransactionMailbox.idleError : nil
+        return now - lastRequest > Self.idleLimit ? Self.idleError : nil
+    }
+}
+
+extension StoreError {
+    package static func exceeded(turn: Duration) -> StoreError {
+        .timedOut(
+            "the transaction took more than \(turn) while other writes were waiting (perf.sql_tx_timeout); split it into "
+                + "smaller transactions")
     }
 }

@@ -118,7 +118,7 @@ struct ForkedRun: Hashable {
             // Only after the fork, because on a simulated disk even a check consumes random numbers.
             simulation.referee.checks.watchOnly(check)
         }
-        if kind == .calm { for host in simulation.hosts { host.uncommitted = [] } }
+        if kind == .calm { for host in simulation.hosts { host.dropWaitingTransactions() } }
         var calm = kind == .same || kind == .open ? nil : QuietFilter(simulation)
         while let pending = simulation.nextEvent() {
             if calm?.admits(pending, in: simulation) != false { simulation.process(pending) }
@@ -145,8 +145,7 @@ struct ForkedRun: Hashable {
         var done = 0
         while let time = simulation.timeline.heap.firstTime, time <= until.nanoseconds, let pending = simulation.nextEvent() {
             if kind == .omitting, done == 0, let node = simulation.node(at: pending) {
-                let host = simulation.hosts[node]
-                for place in host.uncommitted.indices { host.uncommitted[place].statements = [Statement("SELECT 1")] }
+                simulation.hosts[node].emptyWaitingTransactions()
             }
             simulation.process(pending)
             done += 1

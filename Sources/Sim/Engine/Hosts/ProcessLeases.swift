@@ -54,8 +54,10 @@ final class ProcessLeases {
     /// The work that waits for the turn to end.
     var deferred: [(isMerge: Bool, run: () -> Void)] = []
 
+    var startedClients: [any LeaseClient] { (unsynced + [open].compactMap(\.self)).map(\.client) }
+
     func processEnded() {
-        let clients = (unsynced + [open].compactMap(\.self)).map(\.client) + waiting
+        let clients = startedClients + waiting
         (waiting, turn, open, unsynced, deferred) = ([], nil, nil, [], [])
         for client in clients { client.ended(.failure(.closed)) }
     }

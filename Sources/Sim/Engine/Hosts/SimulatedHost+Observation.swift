@@ -23,10 +23,18 @@ extension SimulatedHost: ObservedNode {
 }
 
 extension SimulatedHost {
-    /// The transactions that wait for the writer.
-    package var uncommitted: [PlannedTransaction] {
-        get { waiting }
-        set { waiting = newValue }
+    /// The transactions that wait for a sync, hold the writer or wait for it, in that order.
+    package var uncommitted: [PlannedTransaction] { (process?.leases.startedClients.map(\.transaction) ?? []) + waiting }
+
+    package func dropWaitingTransactions() {
+        waiting = []
+        process?.leases.waiting = []
+    }
+
+    /// Makes the transactions that wait for the writer change nothing.
+    package func emptyWaitingTransactions() {
+        for place in waiting.indices { (waiting[place].statements, waiting[place].isInteractive) = ([Statement("SELECT 1")], false) }
+        process?.leases.waiting = []
     }
 
     /// True if the store may fail or be corrupt. Reading such a disk consumes random numbers and so changes the run.

@@ -126,7 +126,7 @@ extension Simulation {
         case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation)
         case .clone(let source):
             agents?.reads.isSuspended = true
-            clone(hosts[source], onto: host, disk)
+            HostCloning(simulation: self).clone(hosts[source], onto: host, disk)
         case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
         }
     }

@@ -52,7 +52,7 @@ extension Simulation {
             if settings.runsServices, sqlRunner != nil { _ = try store.applySchema(scenario.builtInTables(beside: scenario.schema)) }
             try preload(store, of: host)
             let database = try OpenedDatabase(store, in: scenario)
-            adopt(store.actor, at: host)
+            HostCloning(simulation: self).adopt(store.actor, at: host)
             try trust?.open(host, store, database)
             let core = makeHost(at: host, settings, database, store: store, hasAppliedFiles: !isPostponed)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }

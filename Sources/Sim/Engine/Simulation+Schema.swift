@@ -4,6 +4,9 @@ import PatinaStore
 
 /// Applies schema changes to simulated hosts, and runs the background work that follows.
 extension Simulation {
+    /// How often a store that is resuming a table is polled. An agent's writer polls once a second.
+    private static let resumptionPollInterval = Duration.milliseconds(500)
+
     func changeSchema(of host: SimulatedHost, to change: SchemaChange) {
         SimulatedWriter(self, host).evict()
         host.schemaChange = change

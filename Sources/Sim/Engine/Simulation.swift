@@ -193,7 +193,8 @@ public final class Simulation {
         case .storeBreaks(let host, let processID, let reason): storeBreaks(at: hosts[host], processID: processID, reason)
         case .schemaWork(let host, let processID): schemaWork(at: hosts[host], processID: processID)
         case .storeMaintains(let host, let processID): storeMaintains(at: hosts[host], processID: processID)
-        case .resolvesClone(let host, let processID, let resolution): carryOut(resolution, at: hosts[host], processID: processID)
+        case .resolvesClone(let host, let processID, let resolution):
+            HostCloning(simulation: self).carryOut(resolution, at: hosts[host], processID: processID)
         case .checkpoint(let host, let processID): checkpoint(at: hosts[host], processID: processID)
         case .transactionArrives(let source): transactionArrives(source: source)
         case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
@@ -205,7 +206,7 @@ public final class Simulation {
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
         case .invariantCheck:
-            resumeTables()
+            PauseOperator(simulation: self).resumeTables()
             checkInvariants()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
         case .subscriptionTurn(let host, let processID):
@@ -263,7 +264,7 @@ public final class Simulation {
 
     private func handle(notification: NodeNotification, at host: SimulatedHost) {
         switch notification {
-        case .resolveClone(let resolution): schedule(resolution, at: host)
+        case .resolveClone(let resolution): HostCloning(simulation: self).schedule(resolution, at: host)
         case .snapshot(let progress): referee.copied(progress, at: host.index, now: clock.now)
         case .removal(let event):
             if case .forgot(let member, .removed) = event { referee.forgot(member.record.actor, at: host) }

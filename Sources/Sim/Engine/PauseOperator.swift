@@ -5,7 +5,7 @@ import PatinaStore
 extension TablePauseAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for table in tables {
-            let version = simulation.togglePause(at: pausers) { (store, node) throws(StoreError) in
+            let version = PauseOperator(simulation: simulation).togglePause(at: pausers) { (store, node) throws(StoreError) in
                 try store.pause(table, host: "node:\(node)")
             }
             guard let version else { continue }
@@ -19,7 +19,7 @@ extension TablePauseAction: SimulatedFault {
         for index in simulation.pausedTables.indices where simulation.pausedTables[index].firing == firing {
             simulation.pausedTables[index].isOver = true
         }
-        simulation.resumeTables()
+        PauseOperator(simulation: simulation).resumeTables()
     }
 }
 
@@ -35,16 +35,17 @@ struct OperatorPause {
 }
 
 /// The simulated operator of the fault `table-pause`.
-extension Simulation {
-    /// How often a store that is resuming a table is polled. An agent's writer polls once a second.
-    static let resumptionPollInterval = Duration.milliseconds(500)
+struct PauseOperator {
+    let simulation: Simulation
+
+    private var hosts: [SimulatedHost] { simulation.hosts }
 
     /// Resumes each table whose pauses have all ended. A node can end only the pauses that it has received, so this is retried at each
     /// periodic check until it succeeds on such a node.
     func resumeTables() {
-        for pause in pausedTables where !pausedTables.contains(where: { $0.table == pause.table && !$0.isOver }) {
+        for pause in simulation.pausedTables where !simulation.pausedTables.contains(where: { $0.table == pause.table && !$0.isOver }) {
             if let host = pause.resumedAt, !hosts[host].isRemoved { continue }
-            referee.paused.end(pause.table)
+            simulation.referee.paused.end(pause.table)
             let nodes = (pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }).filter { !hosts[$0].isRemoved }
             let knowing = nodes.filter { hosts[$0].ledger?.isComplete(pause.version.actor, pause.version.version) == true }
             var resumer: Int?
@@ -54,8 +55,8 @@ extension Simulation {
                 if !knowing.isEmpty { resumer = node }
                 return outcome
             }
-            if let resumer, let index = pausedTables.firstIndex(where: { $0.version == pause.version }) {
-                pausedTables[index].resumedAt = resumer
+            if let resumer, let index = simulation.pausedTables.firstIndex(where: { $0.version == pause.version }) {
+                simulation.pausedTables[index].resumedAt = resumer
             }
         }
     }
@@ -66,30 +67,30 @@ extension Simulation {
     ) -> ActorVersion? {
         for node in nodes {
             let host = hosts[node]
-            if host.pausedBy == 0 { SimulatedWriter(self, host).evict() }
+            if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             guard let process = host.process, let store = process.store, host.pausedBy == 0 else { continue }
             do throws(StoreError) {
                 guard let outcome = try act(store, node) else { continue }
-                chargeSyncs(to: host)
-                committed(PlannedTransaction(node: node), outcome, process, at: host)
-                scheduleSchemaWork(of: host)
-                scheduleTurn(at: host)
+                simulation.chargeSyncs(to: host)
+                simulation.committed(PlannedTransaction(node: node), outcome, process, at: host)
+                simulation.scheduleSchemaWork(of: host)
+                simulation.scheduleTurn(at: host)
                 return outcome.version.map { ActorVersion(store.actor, $0) }
             } catch {
                 // This node's schema lacks the table.
                 if case .statementRefused = error { continue }
-                noteFailure(of: error, at: host, "a pause")
+                simulation.noteFailure(of: error, at: host, "a pause")
             }
         }
         return nil
     }
 
-    func noteForPauses(
+    func noteCommit(
         _ rows: [RowWrite], _ client: SQLWorkloadTransaction?, _ outcome: TransactionOutcome, version: UInt64, by host: SimulatedHost
     ) {
-        guard !referee.paused.isEmpty else { return }
+        guard !simulation.referee.paused.isEmpty else { return }
         let own = zip(client?.workload.targets ?? [], outcome.results).compactMap { $1.rowsAffected > 0 ? $0 : nil }
-        let tables = rows.map { workloads.tables[$0.table].name } + own
-        referee.paused.committed(ActorVersion(host.identity, version), tables: tables, at: clock.now)
+        let tables = rows.map { simulation.workloads.tables[$0.table].name } + own
+        simulation.referee.paused.committed(ActorVersion(host.identity, version), tables: tables, at: simulation.clock.now)
     }
 }

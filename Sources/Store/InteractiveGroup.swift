@@ -67,7 +67,9 @@ package final class InteractiveGroup {
     package var delaysSubscribers: Bool { store.context.recorder?.feed.isSettled == false }
 
     /// Only such statements may run while there are finished transactions. Their changes can be redone, and show which row they have read.
-    package func isSingleRowWrite(_ statement: Statement) -> Bool { SingleRowWrite.matches(statement.sql, in: store.catalog) }
+    package func isSingleRowWrite(_ statements: [Statement]) -> Bool {
+        SingleRowWrite.withoutAssertion(statements).allSatisfy { SingleRowWrite.matches($0.sql, in: store.catalog) }
+    }
 
     /// Runs statements up to the first failure. After a failure, the caller must roll back to a savepoint or call `rollBack`.
     ///
@@ -78,7 +80,9 @@ package final class InteractiveGroup {
         let start = store.context.buffer.events.count
         do throws(StoreError) {
             let results = try store.runStatements(statements, willRun)
-            if dependsOnFinished, statements.count <= 1 { dependsOnFinished = !statements.isEmpty && !changedOneOtherRow(since: start) }
+            if dependsOnFinished, SingleRowWrite.withoutAssertion(statements).count <= 1 {
+                dependsOnFinished = !statements.isEmpty && !changedOneOtherRow(since: start)
+            }
             return results
         } catch {
             // These conditions outlast a rollback to a savepoint.
@@ -131,7 +135,8 @@ package final class InteractiveGroup {
         let context = store.context
         if store.replica.shared.isHolding { try store.sharedSchema.checkHeldTables() }
         let isCaptured = !context.hasUncapturedChanges && !store.replica.shared.hasTransaction && !store.statementRunner.hasNewStatistics
-        let changes = try isCaptured && context.buffer.size <= Self.redoLimit && !hasUserTriggers() ? context.buffer : nil
+        var changes: CaptureBuffer?
+        if isCaptured, context.buffer.size <= Self.redoLimit, try !hasUserTriggers() { changes = context.buffer }
         let outcome = try store.finishCapture([], since: open.recorded)
         if open.hasSavepoint { try store.connection.statement(.release).run() }
         store.localVersions.committed(outcome)

@@ -109,11 +109,12 @@ import Testing
         let accepted = [
             #"UPDATE "u" AS x SET v = f(x.v) WHERE ((x."a" = ?1) AND (v > 1 OR v IN (0)) AND b = ('z')) RETURNING *"#,
             "insert into r values (1, 2) on conflict (id) do update set v = v + 1;",
+            #"WITH t1 AS (SELECT ?2) DELETE FROM "t" WHERE ("t"."id" = (SELECT patina_call(?1, 0, ?2)))"#,
         ]
         let rejected =
             [
                 "id > 1", "id = v", "id = random()", "id IN (1, 2)", "v OR v AND id = 1", "v BETWEEN 0 AND id = 1", "NOT (id = 1)",
-                "id = 1 = 0",
+                "id = 1 = 0", "id = (SELECT v)", "id = patina_call(?1, 0, v)", "+id = patina_call(?1, 0)",
             ]
             .map { "DELETE FROM r WHERE \($0)" } + [
                 "", "DELETE", "DELETE FROM r WHERE", "DELETE FROM r WHERE ((((", "DELETE FROM r", "DELETE FROM u WHERE a = 1",
@@ -123,8 +124,11 @@ import Testing
                 "INSERT OR ROLLBACK INTO r VALUES (1, 1)", "INSERT INTO unknown VALUES (1)", "SELECT 1",
             ]
         try withGroup { group, _ in
-            for sql in accepted + Self.writes { #expect(group.isSingleRowWrite(Statement(sql)), "\(sql)") }
-            for sql in rejected { #expect(!group.isSingleRowWrite(Statement(sql)), "\(sql)") }
+            for sql in accepted + Self.writes { #expect(group.isSingleRowWrite([Statement(sql)]), "\(sql)") }
+            for sql in rejected { #expect(!group.isSingleRowWrite([Statement(sql)]), "\(sql)") }
+            let (assertion, write) = (Statement("SELECT ?2 WHERE CASE WHEN 0 THEN patina_call(?1, 1) ELSE 0 END"), Statement(accepted[2]))
+            #expect(group.isSingleRowWrite([assertion, write]) && !group.isSingleRowWrite([assertion]))
+            #expect(!group.isSingleRowWrite([Statement("SELECT * FROM t"), write]))
             return []
         }
     }

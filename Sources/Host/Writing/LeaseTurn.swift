@@ -40,7 +40,7 @@ package final class LeaseTurn<Driver: LeaseDriver> {
 
     /// Runs a request of the open lease. Its client may see the result at once. If `group.isOpen` is false afterwards, call `fail` instead.
     package func run(_ statements: [Statement], willRun: () -> Void = {}) -> Result<[StatementResult], StoreError> {
-        if schedule.hasUnsynced { handle(.requested(isSingleRowWrite: statements.allSatisfy(group.isSingleRowWrite))) }
+        if schedule.hasUnsynced { handle(.requested(isSingleRowWrite: group.isSingleRowWrite(statements))) }
         let result = Result { () throws(StoreError) in try group.run(statements, willRun: willRun) }
         guard group.isOpen else { return result }
         handle(.executed(revealsUnsynced: group.dependsOnFinished && mutant != .unsyncedRowsRead))

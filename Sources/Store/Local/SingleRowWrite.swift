@@ -9,16 +9,29 @@ struct SingleRowWrite {
     private static let depthLimit = 16
 
     private var kinds: [SQLScanner.Kind] = []
-    /// `SQLScanner.text(of:)` of each token.
+    /// `SQLScanner.text(of:)` of each token, and `?` for a parameter.
     private var texts: [String] = []
 
     static func matches(_ sql: String, in catalog: Catalog) -> Bool { sql.utf8.count <= textLimit && Self(sql).matches(sql, catalog) }
+
+    /// Drops the query with which the PostgreSQL port tests a plan's assumptions before a write. Like a constraint, it fails or has no effect.
+    static func withoutAssertion(_ statements: [Statement]) -> ArraySlice<Statement> {
+        statements.dropFirst(
+            statements.count == 2 && statements[0].sql.utf8.count <= textLimit && Self(statements[0].sql).isAssertion ? 1 : 0)
+    }
+
+    private var isAssertion: Bool { has("SELECT ? WHERE CASE", from: 0) && has("ELSE 0 END", from: kinds.count - 3) }
 
     private init(_ sql: String) {
         var scanner = SQLScanner(Array(sql.utf8))
         while let token = scanner.next(), token.kind != .symbol(UInt8(ascii: ";")) {
             kinds.append(token.kind)
-            texts.append(scanner.text(of: token))
+            texts.append(token.kind == .parameter ? "?" : scanner.text(of: token))
+        }
+        // After an assertion, the write starts with a clause that only mentions the last parameter.
+        if has("WITH", at: 0), has("AS ( SELECT ? )", from: 2) {
+            kinds.removeFirst(7)
+            texts.removeFirst(7)
         }
     }
 
@@ -66,8 +79,10 @@ struct SingleRowWrite {
     private func isPartOfConstant(_ index: Int) -> Bool {
         switch kinds[index] {
         case .parameter, .number, .string, .blob: true
-        case .symbol: has("-", at: index) || has("(", at: index) || has(")", at: index)
-        case .word, .quotedName: false
+        case .symbol: has("-", at: index) || has("(", at: index) || has(")", at: index) || has(",", at: index)
+        // The PostgreSQL port converts values like this. If a call is volatile, it writes `+column`, which does not match.
+        case .word: has("SELECT", at: index) || has("PATINA_CALL (", from: index)
+        case .quotedName: false
         }
     }
 
@@ -80,6 +95,11 @@ struct SingleRowWrite {
 
     /// Whether the token is this keyword or symbol.
     private func has(_ text: String, at index: Int) -> Bool { index < kinds.count && texts[index] == text && kinds[index] != .quotedName }
+
+    /// Whether these tokens, separated by spaces, follow each other.
+    private func has(_ phrase: String, from start: Int) -> Bool {
+        zip(phrase.split(separator: " "), start...).allSatisfy { has(String($0), at: $1) }
+    }
 
     private func name(at index: Int) -> String? {
         index < kinds.count && (kinds[index] == .word || kinds[index] == .quotedName) ? folded(texts[index]) : nil

@@ -68,7 +68,10 @@ package final class InteractiveGroup {
 
     /// Only such statements may run while there are finished transactions. Their changes can be redone, and show which row they have read.
     package func isSingleRowWrite(_ statements: [Statement]) -> Bool {
-        SingleRowWrite.withoutAssertion(statements).allSatisfy { SingleRowWrite.matches($0.sql, in: store.catalog) }
+        // The finished transactions would have to wait for a long redo.
+        guard store.context.buffer.size <= Self.redoLimit else { return false }
+        let rules = (store.context.watcher as? ConstraintEnforcer)?.rules
+        return SingleRowWrite.withoutAssertion(statements).allSatisfy { SingleRowWrite.matches($0.sql, in: store.catalog, rules: rules) }
     }
 
     /// Runs statements up to the first failure. After a failure, the caller must roll back to a savepoint or call `rollBack`.

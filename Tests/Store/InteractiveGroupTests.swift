@@ -133,6 +133,18 @@ import Testing
         }
     }
 
+    @Test("interactive group: a write that may cascade is not a single-row write")
+    func cascades() throws {
+        let store = try StoreHarness("interactive-cascades").shared(1)
+        defer { store.close() }
+        try store.run("CREATE TABLE p (id INTEGER PRIMARY KEY NOT NULL, v)")
+        try store.run("CREATE TABLE c (id INTEGER PRIMARY KEY NOT NULL, p INTEGER REFERENCES p (id) ON DELETE CASCADE ON UPDATE CASCADE)")
+        try store.run("INSERT INTO p VALUES (1, 1)")
+        let verbs = ["DELETE FROM p", "UPDATE p SET id = 2", "UPDATE p SET v = p.id", "DELETE FROM c"]
+        let accepted = verbs.map { InteractiveGroup(store).isSingleRowWrite([Statement("\($0) WHERE id = 1")]) }
+        #expect(accepted == [false, false, true, true])
+    }
+
     @Test("interactive group: no transaction may follow one whose changes cannot be redone", arguments: ["local", "r"])
     func unrestorable(table: String) throws {
         try withGroup { group, store in

@@ -308,6 +308,18 @@ def test_idle_transaction_delays_no_commit(workspace: Workspace) -> None:
     check_equal(rows(idle, "commit; select id from rows order by id"), "1 2", "the rows after its commit")
 
 
+def test_finished_transaction_releases_its_locks(workspace: Workspace) -> None:
+    """A write gets the advisory lock of a transaction that has just passed the writer on to it."""
+    server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()
+    holder, first, second = sessions(server, 3)
+    rows(holder, "begin; lock rows")
+    for key, client in enumerate([first, second]):
+        enqueue(server, client, f"Q begin; insert into rows (id) values ({key}) returning pg_advisory_xact_lock(1); commit")
+    rows(holder, "rollback")
+    for client in [first, second]:
+        check(pending(client).endswith("[INSERT 0 1] [COMMIT] Ready:I"), "the transaction commits")
+
+
 def test_blocked_writer(workspace: Workspace) -> None:
     """The status names the session that holds up a write, and that write passes the transactions that were queued before it."""
     server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()

@@ -81,7 +81,9 @@ package final class LeaseTurn<Driver: LeaseDriver> {
         driver.shielded {
             let began = driver.now
             let outcomes = group.commitFinished()
-            schedule.handle(.synced(took: driver.now - began), now: driver.now)
+            // A commit without changes says nothing about the disk.
+            let hasWritten = (try? outcomes.get())?.contains { $0.version != nil } == true
+            schedule.handle(.synced(took: hasWritten ? driver.now - began : schedule.syncTime), now: driver.now)
             // Only the last one can have an error of its own, so the positions agree.
             let results = unsynced.enumerated().map { index, entry in
                 (lease: entry.lease, result: entry.error.map { .failure($0) } ?? outcomes.map { $0[index] })

@@ -114,6 +114,10 @@ final class StatementPlan {
         columns = translated.columns?.map { ResultColumn(name: $0.name, type: $0.type, table: $0.tableOID, number: $0.number) }
         (writes, locksRows, usesTables) = (translated.writes, translated.locksRows, !translated.tables.isEmpty)
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
+        // A query first makes the writer answer earlier commits, whose sessions would otherwise wait and keep their advisory locks.
+        if writes, translated.volatileFunctions.contains(where: { $0 == "pg_sleep" || $0.hasPrefix("pg_advisory") }) {
+            preceding.append("SELECT ?\(translated.bindCount)")
+        }
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
         if translated.restartsIdentity { restartedTables = translated.tables }
         (tables, isVolatile) = (translated.tables.map(folded), !translated.volatileFunctions.isEmpty)

@@ -49,7 +49,7 @@ final class ConstraintEnforcer: RowWatcher {
         guard code == SQLITE_OK else { throw connection.error(code, sql: nil) }
     }
 
-    private var rules: ConstraintRules {
+    var rules: ConstraintRules {
         if let catalog = context.catalog, catalog !== cachedRules.catalog { (cachedRules, lastPlan) = (ConstraintRules(catalog), nil) }
         return cachedRules
     }

@@ -12,7 +12,9 @@ struct SingleRowWrite {
     /// `SQLScanner.text(of:)` of each token, and `?` for a parameter.
     private var texts: [String] = []
 
-    static func matches(_ sql: String, in catalog: Catalog) -> Bool { sql.utf8.count <= textLimit && Self(sql).matches(sql, catalog) }
+    static func matches(_ sql: String, in catalog: Catalog, rules: ConstraintRules?) -> Bool {
+        sql.utf8.count <= textLimit && Self(sql).matches(sql, catalog, rules)
+    }
 
     /// Drops the query with which the PostgreSQL port tests a plan's assumptions before a write. Like a constraint, it fails or has no effect.
     static func withoutAssertion(_ statements: [Statement]) -> ArraySlice<Statement> {
@@ -35,7 +37,7 @@ struct SingleRowWrite {
         }
     }
 
-    private func matches(_ sql: String, _ catalog: Catalog) -> Bool {
+    private func matches(_ sql: String, _ catalog: Catalog, _ rules: ConstraintRules?) -> Bool {
         let isInsert = has("INSERT", at: 0) && has("INTO", at: 1)
         guard isInsert || has("UPDATE", at: 0) && !has("OR", at: 1) || has("DELETE", at: 0) else { return false }
         let target = has("UPDATE", at: 0) ? 1 : 2
@@ -45,6 +47,7 @@ struct SingleRowWrite {
         let rest = (target + 1)..<kinds.count
         // Only these two keywords can name another source of rows.
         if rest.contains(where: { has("FROM", at: $0) || has("IN", at: $0) && !has("(", at: $0 + 1) }) { return false }
+        if let rules, rules.tables[table.place].asParent.contains(where: { mayCascade(rules.foreignKeys[$0].rule) }) { return false }
         let key = table.keyColumns.map { folded($0.name) }
         if isInsert {
             guard case .rows(let rows) = InsertText(sql)?.source, rows.count == 1 else { return false }
@@ -54,6 +57,17 @@ struct SingleRowWrite {
         let end = find("RETURNING", in: start..<kinds.count).first ?? kinds.count
         let fixed = fixedColumns(in: (start + 1)..<end, depth: 0)
         return key.allSatisfy { fixed.containsBytewise($0) }
+    }
+
+    /// Whether the statement may start the action of a foreign key that references its table, which can change any number of rows.
+    private func mayCascade(_ rule: ForeignKeyRule) -> Bool {
+        let isDelete = has("DELETE", at: 0)
+        let action = isDelete ? rule.key.onDelete : rule.key.onUpdate
+        guard action != .noAction, action != .restrict else { return false }
+        guard let start = find("SET", in: kinds.indices).first else { return isDelete }
+        let end = find("WHERE", in: start..<kinds.count).first ?? find("RETURNING", in: start..<kinds.count).first ?? kinds.count
+        let referenced = rule.parentColumns.map { folded($0.name) }
+        return (start..<end).contains { !has(".", at: $0 - 1) && referenced.containsBytewise(folded(texts[$0])) }
     }
 
     /// The columns that a condition requires to equal a constant.

@@ -130,6 +130,10 @@ final class StatementPlan {
         (preceding, parameterTypes, bindCount) = (translated.preceding, translated.parameterTypes, translated.bindCount)
         (writes, locksRows, usesTables) = (translated.writes, translated.locksRows, !translated.tables.isEmpty)
         (planningError, functionCount) = (translated.planningError, translated.functions.count)
+        // A query first makes the writer answer earlier commits, whose sessions would otherwise wait and keep their advisory locks.
+        if writes, translated.volatileFunctions.contains(where: { $0 == "pg_sleep" || $0.hasPrefix("pg_advisory") }) {
+            preceding.append("SELECT ?\(translated.bindCount)")
+        }
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
         assumptionTest = translated.assumptionTest
         if translated.restartsIdentity { restartedTables = translated.tables }

@@ -163,6 +163,7 @@ test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and t
 
 test-postgres-random: deps release ## Compare 50,000 random statements on the PostgreSQL port with Debian's PostgreSQL (OPTIONS="--seed 2")
 	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) $(OPTIONS)
+	python3 scripts/e2e/postgres_random.py --patina $(RELEASE) --indexed --count 10000 $(OPTIONS)
 
 test-postgres-histories: deps release ## Compare 2,000 random histories of DDL, writes and transactions with Debian's PostgreSQL (OPTIONS="--help")
 	python3 scripts/e2e/postgres_histories.py --patina $(RELEASE) $(OPTIONS)
@@ -291,7 +292,7 @@ measure: deps release ## Print the figures of results/agent.md, and some others,
 measure-capture: deps release ## Compare ten runs of 12 agents with their captured scenario: results/sim-to-live.md (15 minutes; needs an idle machine)
 	python3 scripts/measure/capture.py --patina $(RELEASE) $(OPTIONS)
 
-bench-postgres: deps release ## Run pgbench against the PostgreSQL port and Debian's PostgreSQL (OPTIONS="--seconds 10 --rounds 5")
+bench-postgres: deps release ## Compare with PostgreSQL and Consul (OPTIONS="--only rows,literals --seconds 1 --consul PATH")
 	@python3 scripts/measure/postgres.py --patina $(RELEASE) $(OPTIONS)
 
 measure-postgres-regression: deps release ## Count how the PostgreSQL port answers 40 of PostgreSQL's regression files (ONLY="join with")

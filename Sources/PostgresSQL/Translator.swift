@@ -3,11 +3,14 @@ import PatinaPostgresTypes
 
 /// Translates statements from PostgreSQL's dialect to SQLite's. What it cannot translate exactly, it refuses with 0A000.
 package struct Translator {
-    private let scope: any RelationScope
-    private let context: FunctionContext
+    let scope: any RelationScope
+    package let context: FunctionContext
+    private let keepsStoredOutputs: Bool
 
     /// Literals are parsed during translation, with the settings and the object names of `context`.
-    package init(scope: any RelationScope, context: FunctionContext) {
+    /// - Parameter keepsStoredOutputs: Whether a query returns tables' columns as they are stored, for the caller to convert.
+    package init(scope: any RelationScope, context: FunctionContext, keepsStoredOutputs: Bool = false) {
+        self.keepsStoredOutputs = keepsStoredOutputs
         self.scope = scope
         self.context = context
     }
@@ -17,10 +20,19 @@ package struct Translator {
         ["SelectStmt", "InsertStmt", "UpdateStmt", "DeleteStmt", "TruncateStmt"].contains(statement.kind)
     }
 
-    /// - Parameter parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
-    package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil) throws -> TranslatedStatement {
+    /// - Parameters:
+    ///   - parameterTypes: The declared types, with `unknown` for those to infer. Nil if the statement may have no parameters.
+    ///   - refuted: What the statement must not assume. With nil it assumes nothing, and so never throws a `PlanAssumption`.
+    package func translate(_ statement: ParseNode, parameterTypes: [PostgresType]? = nil, refuted: [PlanAssumption]? = nil) throws
+        -> TranslatedStatement
+    {
         let declared = parameterTypes?.map { $0.oid == 0 ? .unknown : context.objectNames?.userType(oid: $0.oid) ?? $0 }
         let translation = Translation(scope: scope, context: context, parameterTypes: declared)
+        translation.assumptions.refuted = refuted
+        return try translate(statement, in: translation)
+    }
+
+    func translate(_ statement: ParseNode, in translation: Translation) throws -> TranslatedStatement {
         if statement.kind == "TruncateStmt" { return try truncate(statement, translation) }
         translation.emitter.allowsSubqueries = true
         let writes = WriteStages(translation)
@@ -32,9 +44,13 @@ package struct Translator {
         if let index = types.firstIndex(of: .unknown) {
             throw failure("42P18", "could not determine data type of parameter $\(index + 1)")
         }
+        let test = translation.assumptions.test(translation.emitter)
         var shared = try translation.catalogTables()
         // Every stage mentions the last parameter, so that all of them bind the same values.
-        if !stages.isEmpty { shared.append("\(translation.plans.newAlias()) AS (SELECT ?\(translation.emitter.bindCount))") }
+        let isWrite = parts.command != .select || !stages.isEmpty
+        if !stages.isEmpty || isWrite && test != nil {
+            shared.append("\(translation.plans.newAlias()) AS (SELECT ?\(translation.emitter.bindCount))")
+        }
         let texts = (stages + [parts]).map { PlanEmitter.withClause(shared + $0.commonTables) + $0.body }
         try translation.emitter.checkSize()
         let sql = texts[stages.count]
@@ -43,7 +59,12 @@ package struct Translator {
             TranslatedStatement.Column(
                 name: $0.name, type: $0.term.type, tableOID: $0.origin?.tableOID ?? 0, number: $0.origin?.number ?? 0)
         }
+        result.storedOutputs = parts.outputs?.map { parts.keepsStored ? $0.term.column?.stored : nil } ?? []
+        result.shortcuts = translation.emitter.shortcuts
+        result.assumptionTest = test.map { "SELECT ?\(result.bindCount) WHERE \($0)" }
         result.preceding = texts.dropLast()
+        if isWrite, let test = result.assumptionTest { result.preceding.insert(test, at: 0) }
+        result.needsLiterals = translation.needsLiterals
         result.locksRows = translation.locksRows
         result.tables = translation.tables.withoutRepeats
         result.readsCatalog = !translation.catalogUses.isEmpty
@@ -95,7 +116,10 @@ package struct Translator {
         var plan = try QueryAnalyzer(translation: translation, level: QueryLevel(parent: nil)).typedPlan(statement)
         let commonTables = plan.commonTables
         plan.commonTables = []
-        return StatementParts(command: .select, commonTables: commonTables, body: translation.plans.sql(plan), outputs: plan.outputs)
+        if !translation.keepsState, let test = translation.assumptions.test(translation.emitter) { plan.evaluateFirst(test) }
+        let keepsStored = keepsStoredOutputs && !plan.isDistinct && plan.compound == nil
+        let body = translation.plans.sql(plan, keepsStored: keepsStored)
+        return StatementParts(command: .select, commonTables: commonTables, body: body, outputs: plan.outputs, keepsStored: keepsStored)
     }
 
     private func truncate(_ statement: ParseNode, _ translation: Translation) throws -> TranslatedStatement {

@@ -53,9 +53,10 @@ struct HTTPListener: FrontEndListener {
         settings.writingOrigins = api.writingOrigins ?? []
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = context.configuration.gossip.ownNames
+        settings.isSchemaShared = context.configuration.database.isSchemaShared
         if api.hasClusterPage {
-            settings.overview = { [statusCollector = context.statusCollector] in
-                guard let overview = await statusCollector.overview(withLags: true) else { return nil }
+            settings.overview = { [collector = ClusterPageCollector(context.statusCollector, schema: context.node)] in
+                guard let overview = await collector.overview() else { return nil }
                 return ClusterSnapshot { overview.json(for: $0).json() }
             }
         }

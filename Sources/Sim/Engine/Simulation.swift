@@ -63,6 +63,8 @@ public final class Simulation {
     @exclusivity(unchecked) package var events: UInt64 = 0
     /// The number of hosts that are paused, slow or still working off their inbox.
     @exclusivity(unchecked) var stalledHosts = 0
+    /// Set by the first interactive transaction.
+    @exclusivity(unchecked) var hasLeases = false
     /// Created with the first in-memory database.
     package var template: StoreTemplate?
     /// The event logs of all nodes; nil unless single nodes will be replayed.
@@ -121,6 +123,7 @@ public final class Simulation {
             host.services?.end()
             host.trust.take()?.end()
             host.inbox = Inbox()
+            host.process?.leases.deferred = []
             host.process?.queries?.abandon()
             host.process?.closeStorage()
             host.anchor?.close()
@@ -166,6 +169,7 @@ public final class Simulation {
 
     /// Processes an event immediately, bypassing the inbox.
     package func handle(_ pending: consuming SimulatorEvent) {
+        if hasLeases, SimulatedWriter.defers(pending, in: self) { return }
         switch pending {
         case .hostStarts(let index): if scenario.topology.join.isFormed, events == 0 { startFormed() } else { start(hosts[index]) }
         case .timer(let index, let processID, let timer):
@@ -189,7 +193,8 @@ public final class Simulation {
         case .storeBreaks(let host, let processID, let reason): storeBreaks(at: hosts[host], processID: processID, reason)
         case .schemaWork(let host, let processID): schemaWork(at: hosts[host], processID: processID)
         case .storeMaintains(let host, let processID): storeMaintains(at: hosts[host], processID: processID)
-        case .resolvesClone(let host, let processID, let resolution): carryOut(resolution, at: hosts[host], processID: processID)
+        case .resolvesClone(let host, let processID, let resolution):
+            HostCloning(simulation: self).carryOut(resolution, at: hosts[host], processID: processID)
         case .checkpoint(let host, let processID): checkpoint(at: hosts[host], processID: processID)
         case .transactionArrives(let source): transactionArrives(source: source)
         case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
@@ -201,7 +206,7 @@ public final class Simulation {
         case .checkBegins(let check): referee.checkBegins(check, in: self)
         case .poll: referee.pollIsDue(in: self)
         case .invariantCheck:
-            resumeTables()
+            PauseOperator(simulation: self).resumeTables()
             checkInvariants()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
         case .subscriptionTurn(let host, let processID):
@@ -259,7 +264,7 @@ public final class Simulation {
 
     private func handle(notification: NodeNotification, at host: SimulatedHost) {
         switch notification {
-        case .resolveClone(let resolution): schedule(resolution, at: host)
+        case .resolveClone(let resolution): HostCloning(simulation: self).schedule(resolution, at: host)
         case .snapshot(let progress): referee.copied(progress, at: host.index, now: clock.now)
         case .removal(let event):
             if case .forgot(let member, .removed) = event { referee.forgot(member.record.actor, at: host) }
@@ -268,7 +273,9 @@ public final class Simulation {
             agents?.handovers.check(outcome, at: host, in: self)
             deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
-        case .caughtUp: agents?.availability.caughtUp(host)
+        case .caughtUp:
+            referee.metrics.caughtUp(host.index)
+            agents?.availability.caughtUp(host)
         case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease: break
         }
     }

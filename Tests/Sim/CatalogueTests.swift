@@ -24,7 +24,7 @@ import Testing
 
     @Test("catalogue: the table of chaos points is the code's, and their names are their own")
     func chaos() throws {
-        #expect(try table("chaos points") == Catalogue.chaos)
+        #expect(try table("chaos points", in: "../Sources/Sim/testing-patina") == Catalogue.chaos)
         #expect(ChaosPoint.allCases.count >= 12 && ChaosPoint.allCases.count <= 64)
         #expect(Set(ChaosPoint.allCases.map(\.name)).count == ChaosPoint.allCases.count)
         #expect(ChaosPoint.allCases.allSatisfy { ChaosPoint(name: $0.name) == $0 && !$0.summary.isEmpty })

@@ -77,7 +77,7 @@ def main() -> None:
         lines = [
             "# Large clusters, simulated", "",
             *paragraph(
-                f"[`make test-scale`](../docs/reference/scenarios.md#make-test-scale) generated this page on {machine()}. "
+                f"[`make test-scale`](../Sources/Sim/testing-patina.md#make-test-scale) generated this page on {machine()}. "
                 "Latencies are in simulated "
                 "time. Latencies and byte counts are the same on every machine; CPU time and memory are not. These scenarios do not model "
                 "congestion control or an uplink that is shared between peers. [sim-to-live.md](sim-to-live.md) compares it with real "

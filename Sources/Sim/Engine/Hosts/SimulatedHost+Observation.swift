@@ -33,7 +33,9 @@ extension SimulatedHost {
 
     /// Makes the transactions that wait for the writer change nothing.
     package func emptyWaitingTransactions() {
-        for place in waiting.indices { (waiting[place].statements, waiting[place].isInteractive) = ([Statement("SELECT 1")], false) }
+        for place in waiting.indices {
+            (waiting[place].statements, waiting[place].isInteractive, waiting[place].dialogue) = ([Statement("SELECT 1")], false, nil)
+        }
         process?.leases.waiting = []
     }
 

@@ -1,7 +1,7 @@
 import PatinaProtocol
 
 /// The `[chaos]` section: which chaos points are enabled and how often they fire. At a chaos point the code takes a legal but unlucky path.
-/// `docs/reference/scenarios.md` lists them.
+/// `Sources/Sim/testing-patina.md` lists them.
 package struct ChaosSettings: Hashable, Sendable {
     /// The enabled points, in the order of `ChaosPoint.allCases`.
     package var points: [ChaosPoint] = []

@@ -11,7 +11,8 @@ struct PostgresPlan {
 
     init(_ translated: TranslatedStatement, _ context: FunctionContext) {
         (self.translated, self.context) = (translated, context)
-        binding = translated.functions.isEmpty ? nil : FunctionBinding(StatementFunctions(translated.functions, context))
+        let functions = StatementFunctions(translated.functions, shortcuts: translated.shortcuts, context)
+        binding = translated.functions.isEmpty ? nil : FunctionBinding(functions)
     }
 
     /// - Parameter execute: runs SQLite's statements, and returns the rows of the last one.

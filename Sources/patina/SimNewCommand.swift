@@ -32,7 +32,7 @@ struct SimNew: ParsableCommand {
     @Flag(help: "Replace the file if it exists.")
     var force = false
 
-    private var chosenDialect: SQLDialect? { dialect.flatMap(SQLDialect.init) }
+    private var chosenDialect: ScenarioDialect? { dialect.flatMap(ScenarioDialect.init) }
 
     func validate() throws {
         if example != nil, !paths.isEmpty { throw ValidationError("--example has its own schema; omit the schema files.") }

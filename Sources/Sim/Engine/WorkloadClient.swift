@@ -90,7 +90,7 @@ struct WorkloadClient {
 
     // MARK: Keys and services
 
-    private func send(_ request: AgentRequest) {
+    private func send(_ request: WorkloadRequest) {
         switch request.operation {
         case .put(let key, let value): write(KeyValueCell(value), to: key)
         case .delete(let key): write(nil, to: key)

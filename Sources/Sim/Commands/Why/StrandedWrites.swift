@@ -22,7 +22,7 @@ enum StrandedWrites {
         }
         return groups.prefix(shownMaximum).map { writes in
             let (summary, count) = (writes[0].summary, Set(writes.map(\.version)).count)
-            let nodes = Set(writes.compactMap { simulation.hostOf[$0.version.actor] }).sorted().map { "node:\($0)" }
+            let nodes: [String] = Set(writes.compactMap { simulation.hostOf[$0.version.actor] }).sorted().map { "node:\($0)" }
             let object = summary.column.map { "the column \(summary.table).\($0)" } ?? "the table \(summary.table)"
             return "A migration \(summary.isConversion ? "converted" : "dropped") \(object) without seeing \(count) "
                 + "\(count == 1 ? "transaction" : "transactions") of \(nodes.joined(separator: " and ")) that wrote to it. "

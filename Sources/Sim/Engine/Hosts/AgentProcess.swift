@@ -67,7 +67,7 @@ final class SimulatedTokens: TokenSink, @unchecked Sendable {
 }
 
 extension SimulatedHost {
-    func openSession(on store: Store, dialect: SQLDialect) {
+    func openSession(on store: Store, dialect: ScenarioDialect) {
         guard let agent = process?.agent else { return }
         let random = nodeRandom.fork("sql", UInt64(processID))
         agent.session = SQLSession(store, dialect: dialect, identities: agent.identities, random: random) { [wall] in wall.nanoseconds }

@@ -115,7 +115,7 @@ package struct MigrationFolder: Sendable {
     }
 
     /// Whether the tool would run the up part as several transactions, between which other clients can write.
-    static func hasSeveralTransactions(_ text: String, dialect: SQLDialect) -> Bool {
+    static func hasSeveralTransactions(_ text: String, dialect: ScenarioDialect) -> Bool {
         let isUnwrapped = ["-- no-transaction", "-- +goose no transaction"].contains { text.lowercased().contains($0) }
         let commits = dialect.words(in: text).count { $0 == "COMMIT" }
         return commits > 1 || commits == 0 && isUnwrapped && dialect.statements(in: text).count > 1

@@ -15,7 +15,7 @@ package enum AgentWorkload: Hashable, Sendable {
 }
 
 /// One request of an `AgentWorkload`.
-package struct AgentRequest: Hashable, Sendable {
+package struct WorkloadRequest: Hashable, Sendable {
     package enum Operation: Hashable, Sendable {
         case put(key: String, value: [UInt8])
         case delete(key: String)

@@ -38,7 +38,7 @@ package struct SQLTemplate: Hashable, Sendable {
     private static let numbers: ClosedRange<Int64> = -1_000_000_000_000_000_000...1_000_000_000_000_000_000
 
     /// Splits a text into statements at semicolons.
-    static func all(in text: String, dialect: SQLDialect = .sqlite) throws(Condition.ParseError) -> [SQLTemplate] {
+    static func all(in text: String, dialect: ScenarioDialect = .sqlite) throws(Condition.ParseError) -> [SQLTemplate] {
         let bytes = Array(text.utf8)
         var position = 0
         var templates: [SQLTemplate] = []

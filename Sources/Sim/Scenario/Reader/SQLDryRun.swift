@@ -18,7 +18,7 @@ final class SQLDryRun {
     private let hasSeededDefaults: Bool
 
     private var reader: StoreReader { node.reader }
-    var dialect: SQLDialect { node.session.dialect }
+    var dialect: ScenarioDialect { node.session.dialect }
 
     init(_ probe: SchemaProbe, isShared: Bool = false, origin: SchemaOrigin? = nil) throws(StoreError) {
         (self.probe, hasSeededDefaults) = (probe, origin != nil)

@@ -3,8 +3,8 @@ import PatinaStore
 
 /// Parses the keys that select the shared schema, its dialect and its migrations.
 extension ScenarioReader {
-    func readDialect() throws(ScenarioError) -> SQLDialect {
-        try top.table("schema", allowed: Self.schemaKeys)?.choice("dialect", SQLDialect.self) ?? .sqlite
+    func readDialect() throws(ScenarioError) -> ScenarioDialect {
+        try top.table("schema", allowed: Self.schemaKeys)?.choice("dialect", ScenarioDialect.self) ?? .sqlite
     }
 
     func readMigrationFolder() throws(ScenarioError) -> MigrationFolder? {

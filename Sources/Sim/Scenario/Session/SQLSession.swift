@@ -24,7 +24,7 @@ package final class SQLSession {
         "work_mem", "maintenance_work_mem", "synchronous_commit",
     ]
 
-    let dialect: SQLDialect
+    let dialect: ScenarioDialect
     private let store: Store
     private let context: FunctionContext
     private let sequences: SessionSequences
@@ -33,7 +33,7 @@ package final class SQLSession {
     private var plans: [[UInt8]: PostgresPlan] = [:]
 
     /// - Parameter wall: nanoseconds since 1970.
-    package init(_ store: Store, dialect: SQLDialect, identities: IdentityAllocator, random: Random, wall: @escaping () -> Int64) {
+    package init(_ store: Store, dialect: ScenarioDialect, identities: IdentityAllocator, random: Random, wall: @escaping () -> Int64) {
         (self.store, self.dialect, sequences) = (store, dialect, SessionSequences(identities))
         context = FunctionContext { wall() / 1_000 }
         let functions = SeededFunctions(on: store, random: random)

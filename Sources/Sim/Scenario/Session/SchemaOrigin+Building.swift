@@ -26,7 +26,7 @@ extension SchemaOrigin {
 
     /// True for the output of `patina schema show`, which is not in PostgreSQL's dialect even if its tables were created in that.
     private static func hasAnnotations(_ file: SchemaFile) -> Bool {
-        let words = SQLDialect.sqlite.words(in: file.text)
+        let words = ScenarioDialect.sqlite.words(in: file.text)
         return zip(words, words.dropFirst()).contains { $0 == "ANNOTATE" && $1.hasPrefix("'") }
     }
 }

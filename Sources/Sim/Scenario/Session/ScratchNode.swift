@@ -11,7 +11,7 @@ final class ScratchNode {
     /// Unlike a database in memory, it gives SQLite's date functions that clock.
     private let disk = SimulatedDisk(random: Random(seed: 0)) { Scenario.epochNanoseconds }
 
-    init(_ schema: [SchemaFile], isShared: Bool, dialect: SQLDialect) throws(StoreError) {
+    init(_ schema: [SchemaFile], isShared: Bool, dialect: ScenarioDialect) throws(StoreError) {
         var options = StoreOptions()
         (options.simulated, options.guardsTables, options.identity) = (true, false, ActorID(high: 0, low: 1))
         options.wallClock = { Scenario.epochNanoseconds }

@@ -7,7 +7,7 @@ extension StarterScenario {
     static let tablesMaximum = 8
 
     /// - Parameter schema: at least one table, with each path as the scenario must name it.
-    package init(name: String, schema: [SchemaFile], dialect: SQLDialect = .sqlite) throws {
+    package init(name: String, schema: [SchemaFile], dialect: ScenarioDialect = .sqlite) throws {
         var origin = dialect == .sqlite ? nil : SchemaOrigin(dialect: dialect, files: schema)
         let probe = try SchemaProbe(origin?.build() ?? schema, acceptsSeed: true)
         let section =
@@ -19,7 +19,7 @@ extension StarterScenario {
     /// A scenario in which the newest migration runs while the application writes to the tables of the earlier ones.
     ///
     /// - Parameter path: of the folder, as the scenario must name it.
-    package init(name: String, migrations folder: MigrationFolder, at path: String, dialect: SQLDialect) throws {
+    package init(name: String, migrations folder: MigrationFolder, at path: String, dialect: ScenarioDialect) throws {
         func stage(_ migrations: ArraySlice<MigrationFolder.Migration>) throws -> (SchemaProbe, SQLDryRun) {
             var origin = SchemaOrigin(dialect: dialect, migrations: migrations.map(\.file))
             let probe = try SchemaProbe(origin.build(), acceptsSeed: true)

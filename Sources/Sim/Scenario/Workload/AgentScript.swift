@@ -17,7 +17,7 @@ struct AgentScript: WorkloadScript {
 
     mutating func next(number: inout UInt64, using random: inout Random) -> PlannedTransaction {
         var transaction = PlannedTransaction(node: nodes[random.below(nodes.count)])
-        let operation: AgentRequest.Operation
+        let operation: WorkloadRequest.Operation
         switch requests {
         case .keys(let prefix, let deletes):
             number += 1
@@ -30,7 +30,7 @@ struct AgentScript: WorkloadScript {
             if !isNew { registered.remove([transaction.node, place]) }
             operation = isNew ? .register(service: names[place], check: check) : .deregister(service: names[place])
         }
-        transaction.request = AgentRequest(workload: index, operation: operation)
+        transaction.request = WorkloadRequest(workload: index, operation: operation)
         return transaction
     }
 }

@@ -14,7 +14,7 @@ package struct PlannedTransaction {
     /// Set by the simulator if the statements of `own` run one at a time.
     package var dialogue: SQLDialogue?
     /// Set for the workloads `kv` and `register`, which have no statements.
-    package var request: AgentRequest?
+    package var request: WorkloadRequest?
     /// True for the rows of the migrations that precede the run.
     package var isInitial = false
     /// The number of other nodes that must confirm it.

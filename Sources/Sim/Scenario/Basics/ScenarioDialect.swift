@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaStore
 
 /// The language of a scenario's migrations, transactions and rules.
-package enum SQLDialect: String, Hashable, Sendable, CaseIterable {
+package enum ScenarioDialect: String, Hashable, Sendable, CaseIterable {
     case sqlite, postgres
 
     /// The next token at or after `position`, skipping spaces and comments.
@@ -93,7 +93,7 @@ extension Statement {
         guard case .positional(let values) = parameters else { return sql }
         let text = Array(sql.utf8)
         var (result, position): ([UInt8], Int) = ([], 0)
-        while let token = SQLDialect.postgres.token(in: text, from: position) {
+        while let token = ScenarioDialect.postgres.token(in: text, from: position) {
             result += text[position..<token.lowerBound]
             position = token.upperBound
             if let number = text[token].parameterNumber, values.indices.contains(number - 1) {

@@ -73,11 +73,11 @@ import Testing
 
     @Test("staged snapshot: the spelling index lists the received rows")
     func spellingIndex() throws {
-        let (_, receiver, copy) = try almost("spelling", schema: Self.usual.replacing(", v)", with: ", v DATE)"))
+        let (_, receiver, copy) = try almost("spelling", schema: Self.usual.replacing("k TEXT", with: "k DATE"))
         #expect(receiver.refusal(of: copy, from: copy.count - 1) == nil)
         try expectClean(receiver, rows: 272)
         let index = try #require(receiver.text("SELECT name FROM sqlite_schema WHERE name GLOB '\(CanonicalSpelling.indexPrefix)*'").first)
-        let search = CanonicalSpelling.date.search(column: "v")
+        let search = CanonicalSpelling.date.search(column: "k")
         #expect(try receiver.text("SELECT count(*) FROM t INDEXED BY \"\(index)\" WHERE \(search)") == ["272"])
     }
 

@@ -43,7 +43,7 @@ import Testing
             }
             switch round {
             case 1:
-                run.now += .milliseconds(2)
+                run.now = run.now + .milliseconds(2)
                 try turn.wait()
             case 2, 3:
                 let verb = round == 2 ? "SELECT * FROM t" : "UPDATE t SET v = 1"

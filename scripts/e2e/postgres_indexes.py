@@ -130,6 +130,11 @@ def test_other_spellings(workspace: Workspace) -> None:
     session.execute("CREATE SEQUENCE s")
     second = int(ash.psql("SELECT nextval('s')")) + 1
     expect("WITH v AS MATERIALIZED (SELECT nextval('s') x) SELECT x FROM v, t WHERE at > '2024-01-01 12:30Z'", f"({second}) [SELECT 1]")
+    session.execute("BEGIN")
+    expect("> P :DELETE FROM t WHERE at = '2024-01-01 13:00' | B bound:: | S", "BindComplete")
+    session.execute("SET LOCAL TimeZone = 'Asia/Tokyo'")
+    expect("> E bound: | S", "ERROR:40001")
+    session.execute("ROLLBACK")
     check("t.at has values" in plan(session, newest), "EXPLAIN names the column")
     expect(f"BEGIN ISOLATION LEVEL REPEATABLE READ; {newest}", "(2)", earlier)
     expect("UPDATE t SET at = at; EXECUTE newest", "(2)")
@@ -207,3 +212,18 @@ def test_large_values(workspace: Workspace) -> None:
         texts = [sql for (sql,) in database.execute("SELECT sql FROM sqlite_schema WHERE name GLOB '__patina_spelling*'")]
     check_equal(len(texts), len(types), "the spelling indexes")
     check_equal([pattern for pattern in re.findall("GLOB '(.*?)'", "".join(texts)) if len(pattern) > 32], [], "long patterns")
+
+
+def test_failing_expressions(workspace: Workspace) -> None:
+    """A partial index hides no errors, and EXISTS raises none for the rows that its correlation excludes."""
+    session = Session(Server(workspace, "ash", shared=True).start().port)
+    session.execute("CREATE TABLE t (id integer PRIMARY KEY, k integer, s varchar(9), owner integer)")
+    session.execute("INSERT INTO t VALUES (1, 2147483647, 'x', 0), (2, 1, '1', 2)")
+    session.execute("; ".join(f"CREATE INDEX ON t (({term})) WHERE owner < 0" for term in ("s::int", "k + 1", "lower(s)")))
+    exists = "SELECT id FROM t a WHERE id = 2 AND EXISTS (SELECT FROM t b WHERE b.owner = a.id AND {})"
+    for sql, wanted in [("SELECT max(k + 1) FROM t", "ERROR:22003"), ("DELETE FROM t WHERE s::int > 0", "ERROR:22P02")]:
+        check(wanted in converse(session.connection, sql), sql)
+    check(uses_indexes(session, "SELECT id FROM t WHERE owner < 0 AND lower(s) = 'x'"), "an expression that cannot fail")
+    session.execute("ALTER TABLE t ADD value text; UPDATE t SET value = s")
+    for sql in (exists.format("b.value::int > 0"), exists.format("b.value::int = a.k")):
+        check("(2) [SELECT 1]" in converse(session.connection, sql), sql)

@@ -123,6 +123,10 @@ extension PostgresSession {
 
     /// Plans a statement again for the current schema. Its parameters keep the types to which their values were converted.
     func replan(_ old: StatementPlan, refuted: [PlanAssumption] = []) throws -> StatementPlan {
+        // Other settings could give the statement's literals other values.
+        guard refuted.isEmpty || old.settingsEpoch == planner.settingsEpoch else {
+            throw PostgresError("40001", "the session's settings have changed since Bind", hint: "Bind the statement after SET.")
+        }
         let statement = ClientStatement(old.source, declaredTypes: old.parameterTypes)
         statement.refuted = refuted
         guard let new = try plan(for: statement), new.parameterTypes == old.parameterTypes else { throw StoreError.outdatedPlan }

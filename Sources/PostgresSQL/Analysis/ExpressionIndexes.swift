@@ -16,7 +16,9 @@ extension Translation {
     /// The `Term.indexKey` of an expression, in the text that an index has for it.
     func indexedExpression(_ term: Term) -> Term? {
         guard term.column == nil, let (source, inputs) = inputs(of: term) else { return nil }
-        for indexed in source.indexes.flatMap(\.terms) where !indexed.isColumn && Set(indexed.columns) == Set(inputs.keys) {
+        // The text hides errors, and a partial index has not checked the rows outside of it.
+        let usable = term.mayFail ? source.indexes.filter { $0.predicate == nil } : source.indexes
+        for indexed in usable.flatMap(\.terms) where !indexed.isColumn && Set(indexed.columns) == Set(inputs.keys) {
             if let text = text(of: term, as: indexed, inputs) { return text }
         }
         guard let name = term.functionName, name == "lower" || name == "upper", term.arguments[0].source?.column.spelling == .ascii,

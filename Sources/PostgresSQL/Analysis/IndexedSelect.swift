@@ -59,20 +59,23 @@ struct IndexedSelect {
         func key(_ term: Term) -> Term { Term(.key, [term.indexKey], type: term.indexKey.type) }
         let mentioned = filter.columns.filter { $0.column?.depth == depth }.compactMap(\.source)
         var (local, lookups, others) = ([Term](), [Term](), [Term]())
-        for condition in filter.conjuncts {
+        func afterLookup(_ condition: Term) { others.append(condition.replacing { $0.column?.depth == depth ? select($0) : nil }) }
+        // What may fail is evaluated only for the rows that the lookup finds, unless there is no other key.
+        for condition in filter.conjuncts.filter({ !$0.mayFail }) + filter.conjuncts.filter(\.mayFail) {
             guard let depths = condition.depths, depths.lowerBound < depth else {
-                local.append(condition)
+                if condition.mayFail, condition.hasSubquery { return nil }
+                if condition.mayFail { afterLookup(condition) } else { local.append(condition) }
                 continue
             }
             // An inequality, as in `b.id < a.id`, leaves much of the table to read even if it has an index.
             let searched = condition.nativeOperator ?? "=" == "=" ? condition.columns.filter { $0.column?.depth == depth } : []
             guard !condition.hasSubquery, searched.allSatisfy({ $0.source?.isSearchable(given: mentioned) == false }) else { return nil }
             if condition.nativeOperator == "=", let side = condition.arguments.firstIndex(where: { $0.depths == depth...depth }),
-                condition.arguments[1 - side].depths?.contains(depth) == false
+                condition.arguments[1 - side].depths?.contains(depth) == false, lookups.isEmpty || !condition.arguments[side].mayFail
             {
                 lookups.append(Term(sql: "(\(select(key(condition.arguments[side]))) = +\(key(condition.arguments[1 - side])))"))
             } else {
-                others.append(condition.replacing { $0.column?.depth == depth ? select($0) : nil })
+                afterLookup(condition)
             }
         }
         guard !lookups.isEmpty, inner.outputs.count <= Translation.maximumOutputs else { return nil }

@@ -30,6 +30,15 @@ extension Term {
     /// Whether it has one value for the whole statement, and can be evaluated anywhere in it.
     var isInvariant: Bool { depths == nil && traits.isSubset(of: .collation) && !hasSubquery }
 
+    /// Whether it has a call that might fail for some rows only, such as a cast or an addition.
+    var mayFail: Bool {
+        guard depths != nil else { return false }
+        if case .call(let call) = kind, call.function.native == nil, !Self.totalFunctions.contains(call.function.name) { return true }
+        return arguments.contains(where: \.mayFail)
+    }
+
+    private static let totalFunctions: Set = ["lower", "upper", "length", "btrim", "md5", "->", "->>"]
+
     var functionName: String? { if case .call(let call) = kind { call.function.name } else { nil } }
 
     /// Whether `Term.joining` has made the term with this connective.

@@ -83,10 +83,10 @@ def test_first_verdict(workspace: Workspace) -> None:
 
 
 def test_stranded_writes(workspace: Workspace) -> None:
-    """shrink keeps the partition and the migration, and why names the migration and the writes that it did not see."""
+    """shrink keeps the partition and the migration, and why names the write that the migration did not see."""
     sim(workspace, "run", workspace.root / "scenarios/migrations/drop-column.toml", "--out", "run", expect=1)
     sim(workspace, "shrink", "run", "--out", "small.toml")
     small = tomllib.loads((workspace.directory / "small.toml").read_text())
     check_equal([each["kind"] for each in small["fault"]], ["partition", "ddl"], "the faults that remain")
-    explained = sim(workspace, "why", "small.toml").stdout
-    check("DROP COLUMN email" in explained and "dropped the column users.email without seeing" in explained, explained)
+    explained = sim(workspace, "why", "small.toml", "--budget", 300_000).stdout
+    check("while cut off from" in explained and "dropped the column users.email without seeing" in explained, explained)

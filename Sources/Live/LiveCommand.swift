@@ -36,13 +36,15 @@ public struct LiveCommand: Sendable {
     /// The result of a live run.
     public struct Outcome: Sendable {
         public var report: SimulationReport
-        /// How the machine failed to keep up. If this is not empty, the report is unreliable.
+        /// How the machine failed to keep up. If this is not empty, the times in the report are unreliable.
         public var unusableReasons: [String]
         /// The folder of the agents' files, when they are kept.
         public var kept: String?
+        /// True if a check failed in a way that no delay excuses, such as a violated rule.
+        package var isViolated = false
 
-        /// 0 if every evaluated check passed, 1 if one failed, 2 if the machine did not keep up.
-        public var exitCode: Int32 { !unusableReasons.isEmpty ? 2 : report.valid ? 0 : 1 }
+        /// 0 if every evaluated check passed, 1 if one failed, 2 if the machine did not keep up and that may have decided the result.
+        public var exitCode: Int32 { isViolated ? 1 : !unusableReasons.isEmpty ? 2 : report.valid ? 0 : 1 }
     }
 
     /// Runs the scenario, which takes its duration plus a few seconds. No process is left running afterwards.
@@ -57,7 +59,7 @@ public struct LiveCommand: Sendable {
         progress("evaluating the checks")
         let verdict = LiveEvaluator(evidence.forEvaluator).evaluate()
         let unusableReasons = evidence.relay.unusableReasons(isDelayErrorBounded ? delayErrorBound : nil, effects: verdict.unusableReasons)
-        let outcome = Outcome(report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil)
+        let outcome = Outcome(report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil, isViolated: verdict.isViolated)
         if let output {
             try verdict.write(to: output, unusableReasons: outcome.unusableReasons)
             try Files.replace(output + "/report.json", with: Array(outcome.json.utf8))
@@ -117,6 +119,8 @@ extension LiveRun.Evidence {
             }
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
+        evidence.missingTables = tables.flatMap { $0?.missing ?? [] }
+        evidence.commands = commands
         evidence.verification = verification
         evidence.rules = rules
         evidence.tally = workload.tally

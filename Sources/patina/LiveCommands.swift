@@ -21,7 +21,8 @@ struct LiveRunCommand: ParsableCommand {
             the relay's timing accuracy, and is reported as unusable if the machine was so slow that the result may be wrong. See \
             docs/guides/live-runs.md.
 
-            Exit codes: 0 all evaluated checks passed; 1 a check failed; 2 the scenario cannot be run, or the machine could not keep up.
+            Exit codes: 0 all evaluated checks passed; 1 a check failed; 2 the scenario cannot be run, or the machine could not keep up. \
+            A violated rule gives 1 even then.
             """)
 
     @OptionGroup var scenario: ScenarioOptions
@@ -72,12 +73,12 @@ struct LiveRunCommand: ParsableCommand {
             return results
         }
         let runs = results.map { outcome, folder in
-            RunPrinter.Run(report: outcome.report, json: outcome.json, folder: folder, unusableReasons: outcome.unusableReasons)
+            RunPrinter.Run(report: outcome.report, json: outcome.json, folder: folder, unusableReasons: outcome.unusableReasons, isViolated: outcome.isViolated)
         }
         if count == nil { printer.print(runs[0]) } else { printer.print(runs, out: out) }
         for kept in results.compactMap({ $0.outcome.kept }) { Output.error("the agents' files are in \(kept)") }
         if runs.contains(where: \.hasFailed) { throw ExitCode(1) }
-        if runs.contains(where: { !$0.unusableReasons.isEmpty }) { throw ExitCode(2) }
+        if !runs.allSatisfy(\.hasVerdict) { throw ExitCode(2) }
     }
 
     /// Runs `work`, and cancels it on SIGINT or SIGTERM so that no agent is left running. Any error gives exit code 2.

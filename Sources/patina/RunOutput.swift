@@ -1,4 +1,5 @@
 import Glibc
+import PatinaAgent
 import PatinaCommandLine
 import PatinaSim
 
@@ -19,13 +20,16 @@ struct RunPrinter {
         /// The folder of its files, if it has one.
         let folder: String?
         var unusableReasons: [String] = []
+        /// True if a check failed in a way that unusable timing does not excuse.
+        var isViolated = false
 
         /// The path of one of its files, for a printed command.
         func path(of file: String) -> String? {
             folder.map { SimulationCommand.argument(path: $0) + ($0.hasSuffix("/") ? "" : "/") + file }
         }
 
-        var hasFailed: Bool { !report.valid && unusableReasons.isEmpty }
+        var hasVerdict: Bool { unusableReasons.isEmpty || isViolated }
+        var hasFailed: Bool { !report.valid && hasVerdict }
     }
 
     /// The maximum number of seeds that are listed one by one.
@@ -39,26 +43,27 @@ struct RunPrinter {
     let showsMetrics: Bool
 
     func print(_ run: Run) {
-        format.print(report: run.json) { for line in lines(run) { Output.line(line) } }
+        format.print(report: run.json) { for line in lines(run) + changes(in: [run]) { Output.line(line) } }
         finish(run)
     }
 
     /// Prints one line per seed, and the first failure in full.
     func print(_ runs: [Run], out: String?) {
         let failed = runs.filter(\.hasFailed)
-        let unusable = runs.count { !$0.unusableReasons.isEmpty }
+        let unusable = runs.count { !$0.hasVerdict }
         let documents = runs.map { String($0.json.dropLast()) }.joined(separator: ",\n")
         format.print(report: "{\"valid\": \(runs.allSatisfy { $0.report.valid }), \"runs\": [\n\(documents)\n]}\n") {
             let isEvaluated = runs.contains { $0.report.checks.contains(where: \.isJudged) }
             let word = !failed.isEmpty ? "FAILED" : unusable > 0 ? "UNUSABLE" : isEvaluated ? "PASSED" : "NO VERDICT"
             let rest = unusable > 0 ? ", \(unusable) unusable" : ""
             Output.line("\(word): \(runs[0].report.scenario): \(failed.count) of \(runs.count) seeds failed\(rest)\n")
+            defer { for line in changes(in: runs) { Output.line(line) } }
             if showsMetrics {
                 for run in runs { for line in lines(run) + [""] { Output.line(line) } }
                 return
             }
             for run in runs.count <= Self.seedsShown ? runs : Array(failed.prefix(Self.seedsShown)) {
-                Output.line("  " + SimulationSummary.verdict(run.report, isUsable: run.unusableReasons.isEmpty))
+                Output.line("  " + SimulationSummary.verdict(run.report, isUsable: run.hasVerdict))
             }
             for line in [""] + (failed.first.map(lines) ?? SimulationSummary.durability(runs[0].report)) { Output.line(line) }
         }
@@ -69,7 +74,18 @@ struct RunPrinter {
     }
 
     private func lines(_ run: Run) -> [String] {
-        SimulationSummary.lines(run.report, showsMetrics: showsMetrics, isUsable: run.unusableReasons.isEmpty)
+        SimulationSummary.lines(run.report, showsMetrics: showsMetrics, isUsable: run.hasVerdict)
+    }
+
+    /// What differs from the cluster, if the scenario was captured from one.
+    private func changes(in runs: [Run]) -> [String] {
+        guard !options.contains("--swarm"), let baseline = CapturedBaseline.find(for: file, named: runs[0].report.scenario),
+            let scenario = try? Scenario.load(path: file, overrides: overrides)
+        else { return [] }
+        let title = runs.count == 1 ? "this run" : "median run"
+        var table = TextTable(columns: [("against the baseline", .left), ("captured", .right), (title, .right), ("change", .right)])
+        for row in baseline.comparison(with: runs.map(\.report), of: scenario) { table.add(row) }
+        return [""] + table.lines()
     }
 
     private func finish(_ run: Run) {

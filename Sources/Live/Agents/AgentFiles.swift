@@ -35,6 +35,9 @@ struct AgentFiles: Sendable {
         for node in 0..<nodes { try Self.makeDirectory(folder(node) + "/schema") }
     }
 
+    /// The same as in a simulation, because rules can name hosts.
+    static func hostName(_ node: Int) -> String { "node-\(node)" }
+
     func folder(_ node: Int) -> String { "\(root)/node-\(node)" }
     func configuration(_ node: Int) -> String { folder(node) + "/config.toml" }
     func database(_ node: Int) -> String { folder(node) + "/state.db" }
@@ -68,9 +71,12 @@ struct AgentFiles: Sendable {
     func writeConfiguration(
         of node: Int, _ plan: LivePlan, _ addresses: LoopbackPlan, allowDestructiveSchema: Bool
     ) throws(LiveError) {
-        let machine = plan.settings[node].machine
+        let (machine, availability) = (plan.settings[node].machine, plan.settings[node].availability)
+        func seconds(_ duration: Duration) -> Int64 { (duration.milliseconds + 999) / 1_000 }
         let latest = plan.settings[node].latestWriteWins.map(TOMLText.quote).joined(separator: ", ")
-        let sharing = plan.scenario.seedsSchema ? "\nschema = \"shared\"\nconstraints = \"local\"" : ""
+        let retention = "drop_retention = \"\(seconds(plan.settings[node].dropRetention))s\""
+        let sharing = plan.sharesSchema ? "\nschema = \"shared\"\nconstraints = \"local\"\n\(retention)" : ""
+        let consul = machine.isAgent ? "\nconsul.addr = " + TOMLText.quote(addresses.consul(node).description) : ""
         let bootstrap = plan.contacts[node].map { TOMLText.quote(addresses.advertised($0).description) }.joined(separator: ", ")
         let region =
             plan.scenario.topology.region(of: node).flatMap { machine.knowsRegion ? "\nregion = " + TOMLText.quote($0.name) : nil } ?? ""
@@ -84,6 +90,7 @@ struct AgentFiles: Sendable {
 
             [api]
             bind_addr = \(TOMLText.quote(addresses.bound(node).description))
+            pg.addr = \(TOMLText.quote(addresses.postgres(node).description))\(consul)
 
             [admin]
             uds_path = \(TOMLText.quote(adminSocket(node)))
@@ -96,6 +103,12 @@ struct AgentFiles: Sendable {
             external_addr = \(TOMLText.quote(addresses.advertised(node).description))
             bootstrap = [\(bootstrap)]
             cluster_id = 1\(region)
+            host_name = "\(Self.hostName(node))"
+            ephemeral = \(machine.isEphemeral)
+            strict_readiness = \(availability.isStrict)
+            isolation_window_secs = \(seconds(availability.isolationWindow))
+            isolation_last_known_secs = \(seconds(availability.lastKnownTime))
+            isolation_error_secs = \(seconds(availability.errorTime))
             idle_timeout_secs = \(max(1, machine.idleTimeout.components.seconds))\(machine.isCold ? "\nidle_connections = 0" : "")
 
             \(certificates.configuration(node))

@@ -41,6 +41,7 @@ actor AgentFleet {
     private var slowing: [Int: Task<Void, any Error>] = [:]
     /// Agents whose files were corrupted, and which may therefore exit by themselves.
     private var damaged: Set<Int> = []
+    private var removed: Set<Int> = []
     private(set) var processEvents: [ProcessEvent] = []
     /// Unexpected exits and other failures that no fault caused.
     private(set) var incidents: [String] = []
@@ -58,6 +59,27 @@ actor AgentFleet {
     /// The agents that are running and were not stopped.
     var responsive: [Int] {
         (0..<files.nodes).filter { children[$0]?.hasEnded == false && pausedBy[$0] == 0 }
+    }
+
+    /// The responsive agents that no operator has removed from the cluster.
+    var members: [Int] { responsive.filter { !removed.contains($0) } }
+
+    func noteRemoval(_ node: Int) { removed.insert(node) }
+
+    /// Waits until all agents have synced, because they refuse DDL and key writes before that. The scenario's links may prevent it, so the
+    /// run also begins after a timeout.
+    ///
+    /// - Parameter isSeeded: also waits until they have the shared schema.
+    func waitUntilSynced(isSeeded: Bool) async throws {
+        let deadline = Monotonic.now + Timeouts.start
+        for node in 0..<files.nodes {
+            let (client, admin) = (AgentClient(address: addresses.bound(node)), AdminClient(path: files.adminSocket(node)))
+            while Monotonic.now < deadline {
+                let hasSchema = isSeeded ? (try? await admin.schema().isShared) == true : true
+                if hasSchema, (try? await client.ready()) == true { break }
+                try await Task.sleep(for: Timeouts.poll * 5)
+            }
+        }
     }
 
     /// Starts all of them, two at a time, and waits until each answers.

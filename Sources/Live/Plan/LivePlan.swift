@@ -9,6 +9,7 @@ struct LivePlan: Sendable {
     let faults: FaultPlan
     let network: NetworkTimeline
     let processes: [ProcessStep]
+    let commands: [CommandStep]
     let workload: [DueTransaction]
     /// The bootstrap peers of each agent.
     let contacts: [[Int]]
@@ -33,6 +34,9 @@ struct LivePlan: Sendable {
 
     var nodes: Int { scenario.topology.nodes }
 
+    /// A real agent gets a table with a serial key only through DDL.
+    var sharesSchema: Bool { scenario.sharesSchema || scenario.faults.contains { $0.kind == "random-serial" } }
+
     /// The agents whose certificates expire at some time.
     var expiring: Set<Int> {
         processes.reduce(into: []) { result, step in
@@ -48,8 +52,10 @@ struct LivePlan: Sendable {
         try Self.validateScenario(scenario)
         faults = FaultPlan(scenario: scenario, random: root.fork("faults"))
         network = NetworkTimeline(faults)
-        processes = try ProcessStep.all(of: faults, scenario)
-        workload = try Self.workload(scenario, faults, root.fork("workload"))
+        let planned = try Self.workload(scenario, faults, root.fork("workload"))
+        processes = try ProcessStep.all(of: faults, planned, scenario)
+        commands = CommandStep.all(of: faults)
+        workload = planned.filter { $0.transaction.schema == nil }
         var contacts: [[Int]] = []
         var skews: [Duration] = []
         var drifts: [Int] = []
@@ -92,13 +98,12 @@ struct LivePlan: Sendable {
         guard !scenario.sharesVersions, !scenario.topology.join.isFormed else {
             throw LiveError("\(file): real_stores, preloaded and via = \"formed\" work only in the simulator; remove them")
         }
-        if let index = scenario.workloads.firstIndex(where: { $0.kind == .schemaGrowth }) {
-            throw LiveError(
-                "\(file): live runs do not support workload \(index + 1), kind schema-growth, because it changes schemas; use "
-                    + "a fault of kind schema-change")
+        let changesFiles = scenario.faults.contains { !$0.schemaFiles.isEmpty } || scenario.workloads.contains { $0.kind == .schemaGrowth }
+        if changesFiles, scenario.faults.contains(where: { $0.kind == "random-serial" }) {
+            throw LiveError("\(file): random-serial needs the shared schema in a live run, which ignores new schema files; remove either")
         }
-        if let index = scenario.workloads.firstIndex(where: { $0.confirmations > 0 }) {
-            throw LiveError("\(file): live runs do not support confirmations; remove confirm from workload \(index + 1)")
+        if let fault = scenario.faults.first(where: { $0.values["revoke"] == .word("no") }) {
+            throw LiveError("\(file): the agents of a live run use mTLS; remove revoke = \"no\" from fault \"\(fault.id)\"")
         }
         if let index = scenario.workloads.firstIndex(where: { $0.kind == .subscribe }) {
             throw LiveError("\(file): live runs do not support subscribers; remove workload \(index + 1)")
@@ -113,7 +118,7 @@ struct LivePlan: Sendable {
 
     /// Agents support every protocol setting, but only those machine settings that can be applied to a real machine.
     private static func validateMachine(_ settings: NodeSettings, of node: Int, _ scenario: Scenario) throws(LiveError) {
-        let machine = settings.machine
+        let (machine, usual) = (settings.machine, NodeSettings())
         let key: (name: String, reason: String)? =
             if machine.hasDisk {
                 ("disk.simulated", DiskFault.needsOwnDisk)
@@ -121,9 +126,15 @@ struct LivePlan: Sendable {
                 ("disk.tombstone_retention or disk.maintenance_interval", "agents configure it in hours, which is too long for a run")
             } else if settings.certificateSeconds != nil {
                 ("ca.lifetime", "the agents of a live run have fixed certificates")
-            } else if settings.hasSimulatedTimes {
-                ("retentions or availability keys", "only the simulator reads them")
-            } else if machine.connectTimeout != NodeSettings.Machine().connectTimeout {
+            } else if settings.keyRetention != usual.keyRetention {
+                ("db.key_retention", "agents have no such configuration key")
+            } else if settings.availability.restartTime != usual.availability.restartTime {
+                ("availability.restart_time", "agents have no such configuration key")
+            } else if settings.availability.writeDelay != usual.availability.writeDelay {
+                ("availability.write_delay", "agents have no such configuration key")
+            } else if machine.mutant != nil {
+                ("mutant", "real agents have no injected bugs")
+            } else if machine.connectTimeout != usual.machine.connectTimeout {
                 ("transport.connect_timeout", "agents have no such configuration key")
             } else {
                 nil

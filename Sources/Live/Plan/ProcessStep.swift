@@ -43,11 +43,15 @@ struct ProcessStep: Sendable {
     let at: Instant
     let kind: Kind
 
-    /// The steps of all faults except network faults, in time order.
+    /// The steps of all faults of processes, files and clocks, and the schema changes of workloads, in time order.
     ///
     /// - Throws: `LiveError` for an unsupported fault, which `FaultKind.engines` should have excluded.
-    static func all(of plan: FaultPlan, _ scenario: Scenario) throws(LiveError) -> [ProcessStep] {
-        var steps: [ProcessStep] = []
+    static func all(of plan: FaultPlan, _ workload: [LivePlan.DueTransaction], _ scenario: Scenario) throws(LiveError) -> [ProcessStep] {
+        var steps = workload.compactMap { due in
+            due.transaction.schema.map {
+                ProcessStep(at: due.at, kind: .changeSchema($0.nodes, $0.change.files, allowDestructive: $0.change.allowDestructive))
+            }
+        }
         for occurrence in plan.occurrences {
             let (begin, end) = try kinds(of: occurrence, scenario)
             if let begin { steps.append(ProcessStep(at: occurrence.start, kind: begin)) }
@@ -58,7 +62,7 @@ struct ProcessStep: Sendable {
 
     private static func kinds(of occurrence: FaultPlan.Occurrence, _ scenario: Scenario) throws(LiveError) -> (Kind?, Kind?) {
         switch occurrence.action {
-        case _ where NetworkTimeline.covers(occurrence): return (nil, nil)
+        case _ where NetworkTimeline.covers(occurrence) || CommandStep.covers(occurrence): return (nil, nil)
         case let action as CrashAction: return (.kill(action.nodes), .revive(action.nodes))
         case let action as LeaveAction: return (.leave(action.nodes), nil)
         case let action as PauseAction: return (.pause(action.nodes), .resume(action.nodes))

@@ -16,6 +16,13 @@ struct LoopbackPlan: Hashable, Sendable {
     /// The address that the agent advertises to its peers.
     func advertised(_ index: Int) -> Address { Address(ipv4: 0x7F02_0000 | UInt32(index + 1), port: port) }
 
+    /// The agent's PostgreSQL port and its Consul API.
+    func postgres(_ index: Int) -> Address { Address(ipv4: 0x7F03_0000 | UInt32(index + 1), port: port) }
+    func consul(_ index: Int) -> Address { Address(ipv4: 0x7F04_0000 | UInt32(index + 1), port: port) }
+
+    /// Where the services of the agent's host listen, each on a port that the system chooses.
+    func backends(_ index: Int) -> Address { Address(ipv4: 0x7F05_0000 | UInt32(index + 1), port: 0) }
+
     /// The agent that is bound to an IPv4 address, if any.
     static func index(ofBound ipv4: UInt32, among count: Int) -> Int? {
         guard ipv4 >> 16 == 0x7F01 else { return nil }

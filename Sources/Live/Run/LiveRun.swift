@@ -17,6 +17,7 @@ struct LiveRun: Sendable {
         let processEvents: [AgentFleet.ProcessEvent]
         let incidents: [String]
         let workload: WorkloadDriver.Result
+        let commands: LiveEvidence.Commands
         let rules: SQLCheckTracker
         /// What the tables held at the end, by agent; nil for one that was not running.
         let tables: [TableDump?]
@@ -66,6 +67,9 @@ struct LiveRun: Sendable {
         let clocks = AgentClocks(files, skews: plan.skews)
         progress("starting \(plan.nodes) agents in \(files.root)")
         try await fleet.startAll()
+        if plan.sharesSchema || plan.scenario.node.machine.isAgent {
+            try await fleet.waitUntilSynced(isSeeded: plan.sharesSchema && !plan.scenario.schema.flatMap(\.tableNames).isEmpty)
+        }
         for node in 0..<plan.nodes where plan.drifts[node] != 0 { clocks.drift(node, by: plan.drifts[node]) }
         for node in 0..<plan.nodes where plan.settings[node].machine.eventTime > .zero {
             await fleet.slowDown(node, by: plan.settings[node].machine.eventTime)
@@ -76,6 +80,11 @@ struct LiveRun: Sendable {
         let before = ProcessorTime.now
         progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
+        let services = (0..<plan.nodes).map { ServiceHost(node: $0, addresses: relay.plan) }
+        // The instances must stay healthy until the last rule has run and the tables have been read.
+        let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
+        defer { for application in applications { application.cancel() } }
+        let commands = CommandDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, services: services)
         let workload = WorkloadDriver(scenario: plan.scenario, addresses: relay.plan, clocks: clocks)
         let rules = SQLCheckDriver(plan: plan, fleet: fleet, addresses: relay.plan)
         let driver = FaultDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, clocks: clocks)
@@ -83,6 +92,10 @@ struct LiveRun: Sendable {
             group.addTask { try await driver.run(zero: zero) }
             group.addTask {
                 await workload.run(plan.workload, zero: zero)
+                return nil
+            }
+            group.addTask {
+                await commands.run(zero: zero)
                 return nil
             }
             group.addTask {
@@ -114,16 +127,14 @@ struct LiveRun: Sendable {
         let relayed = relay.snapshot()
         progress("reading the tables")
         await rules.ask(at: .zero + plan.scenario.duration, isEnd: true)
-        let tables = await TableDump.all(plan, relay.plan, running: await fleet.responsive)
+        let tables = await TableDump.all(plan, files, relay.plan, running: await fleet.members)
         let broken = await fleet.broken
         await fleet.stop(gracefully: true)
         _ = relay.stop()
         return Evidence(
             plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents,
-            incidents: await fleet.incidents,
-            workload: workload.results, rules: rules.board, tables: tables, verification: verified(files, except: broken),
-            faultLateness: lateness,
-            busyShare: busy)
+            incidents: await fleet.incidents, workload: workload.results, commands: commands.results, rules: rules.board, tables: tables,
+            verification: verified(files, except: broken), faultLateness: lateness, busyShare: busy)
     }
 
     /// Verifies each database as `patina db verify` would.
@@ -133,7 +144,9 @@ struct LiveRun: Sendable {
         (0..<plan.nodes).map { node in
             guard !broken.contains(node), Files.exists(files.database(node)) else { return nil }
             do throws(StoreError) {
-                let store = try Store(.file(files.database(node)), options: StoreOptions())
+                var options = StoreOptions()
+                options.sharedSchema.isEnabled = plan.sharesSchema
+                let store = try Store(.file(files.database(node)), options: options)
                 defer { store.close() }
                 return try store.verify().map { "\($0)" }
             } catch {

@@ -43,7 +43,7 @@ final class SQLCheckDriver: Sendable {
     /// Runs one round. The nodes are queried concurrently, so that their results are from nearly the same moment.
     func ask(at now: Instant, isEnd: Bool) async {
         for (rule, question, nodes) in board.due(at: now, isEnd: isEnd) {
-            let responsive = await fleet.responsive
+            let responsive = await fleet.members
             await withTaskGroup(of: Void.self) { group in
                 for node in nodes {
                     group.addTask {

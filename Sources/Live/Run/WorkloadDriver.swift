@@ -81,6 +81,7 @@ final class WorkloadDriver: Sendable {
         client.retries = 0
         var options = ExecuteOptions()
         options.retries = 0
+        if transaction.confirmations > 0 { options.wait = .nodes(transaction.confirmations) }
         let outcome: Outcome
         do throws(AgentClientError) {
             guard let statements = try await statements(of: transaction, client, zero: zero) else { return }

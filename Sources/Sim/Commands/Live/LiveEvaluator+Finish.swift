@@ -11,6 +11,8 @@ package struct LiveVerdict {
     let recorder: RunRecorder
     /// Why the machine's timing may have changed the result.
     package let unusableReasons: [String]
+    /// True if a check failed in a way that no delay excuses.
+    package let isViolated: Bool
 
     /// Writes `report.html`, `metrics.json`, `trace.json` (for Perfetto) and the canonical `scenario.toml` to a directory.
     ///
@@ -28,6 +30,7 @@ package struct LiveVerdict {
 extension LiveEvaluator {
     func finish() -> LiveVerdict {
         countNetwork()
+        excludeRemovedAgents()
         referee.finish(self)
         checkBookkeeping()
         let metrics = referee.metrics
@@ -43,13 +46,13 @@ extension LiveEvaluator {
             results[index].valid = true
             results[index].detail = "not evaluated: \(reason)"
         }
-        results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty) ?? []
+        results += evidence.rules?.results(in: self, hasWrites: !evidence.acknowledged.isEmpty || !evidence.commands.writes.isEmpty) ?? []
         let uncertain = errorAnalysis.uncertain(
             results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
         for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
-        results += ownChecks() + referee.idleFaults
+        results += ownChecks() + idleFaults()
         recorder.sent(all: timings.messages, violation: referee.checks.firstViolation?.nanoseconds, leftOut: timings.messagesLeftOut)
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: evidence.seed, traceHash: "", simulatedTime: scenario.duration,
@@ -66,7 +69,50 @@ extension LiveEvaluator {
         let starvation = errorAnalysis.starvation(measured: metrics.undisturbed, timings, areProcessorsScarce: evidence.areProcessorsScarce)
         return LiveVerdict(
             report: report, scenario: scenario, metrics: document, recorder: recorder,
-            unusableReasons: starvation + errorAnalysis.reasons(results, uncertain: uncertain))
+            unusableReasons: starvation + errorAnalysis.reasons(results, uncertain: uncertain),
+            isViolated: isViolated(results, uncertain: uncertain, isStarved: !starvation.isEmpty))
+    }
+
+    /// A slow machine is one more schedule under which safety properties must hold. It excuses only what is late or has not run.
+    private func isViolated(_ results: [SimulationReport.CheckResult], uncertain: [Int], isStarved: Bool) -> Bool {
+        let isAtRest = Set(agents.compactMap { $0.ledger?.fingerprint }).count <= 1
+        for (check, result) in zip(scenario.checks, results) where !result.valid {
+            if case .always(let invariant) = check, invariant != .noAcknowledgedWriteLost || isAtRest { return true }
+        }
+        for (rule, index) in zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)) {
+            guard !results[index].valid, results[index].answers != nil else { continue }
+            if case .eventually = rule.timing, isStarved || uncertain.contains(index) { continue }
+            return true
+        }
+        return evidence.tally?.firstFailure != nil || !evidence.incidents.isEmpty
+    }
+
+    /// The final checks concern the members, which need only those writes of a removed host that one of them has.
+    private func excludeRemovedAgents() {
+        let removed = agents.filter(\.isRemoved)
+        for agent in removed { agent.process = nil }
+        for agent in removed {
+            for actor in agent.actors {
+                var kept = IntervalSet()
+                for member in agents { kept.insert(member.ledger?[actor]?.complete ?? IntervalSet()) }
+                referee.acknowledged.require(only: kept, of: writer(actor, at: agent.index))
+            }
+        }
+    }
+
+    /// Only requests have observed effects in a live run. Other faults are judged by their plan.
+    private func idleFaults() -> [SimulationReport.CheckResult] {
+        let firings = evidence.faults.occurrences.indices
+        var marks = FaultEffects()
+        for firing in firings where evidence.commands.failures[firing] == nil { marks.mark(firing) }
+        referee.marks = marks
+        // The marks have no counts of datagrams, which the report would show as zero.
+        defer { referee.marks = nil }
+        var results = referee.idleFaults
+        if !results.isEmpty, let reason = firings.compactMap({ evidence.commands.failures[$0] }).first {
+            results[0].detail += "; the first request that failed: \(reason)"
+        }
+        return results
     }
 
     private func countNetwork() {
@@ -79,7 +125,7 @@ extension LiveEvaluator {
         referee.metrics.datagramsCut = network.cut
         referee.metrics.datagramsCorrupted = network.corrupted
         referee.metrics.unroutable = network.unroutable
-        referee.metrics.transactionsAcknowledged = UInt64(evidence.acknowledged.count) + evidence.unchanged
+        referee.metrics.transactionsAcknowledged = UInt64(evidence.acknowledged.count + evidence.commands.writes.count) + evidence.unchanged
         referee.metrics.transactionsRefused = evidence.refused
         if let first = network.firstLoss { referee.checks.occurred(.datagramLost, at: first, "\(network.lost) datagrams in the whole run") }
     }
@@ -101,6 +147,7 @@ extension LiveEvaluator {
         case .only(let check, _): unevaluated(check)
         case .always(.matchesOracle): "the oracle works only with simulated stores"
         case .always(.ledgerMatchesStore): "an agent's store cannot be inspected at the time of an event"
+        case .always(.confirmedIsHeld): "an agent's store cannot be inspected at the time of a confirmation"
         case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
         case .always(.bookkeepingMatchesRows) where evidence.verification.allSatisfy { $0 == nil }: "no database was verified"
         case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"

@@ -14,6 +14,7 @@ package final class LiveEvaluator: ClusterView {
         case processEnds(process: Int)
         case pauseBegins(node: Int)
         case pauseEnds(node: Int)
+        case removed(node: Int)
         case faultStarts(Int)
         case faultEnds(Int)
         case network(change: Int)
@@ -95,6 +96,11 @@ package final class LiveEvaluator: ClusterView {
             heap.push(.pauseBegins(node: pause.node), at: time(pause.from).nanoseconds)
             if let to = pause.to { heap.push(.pauseEnds(node: pause.node), at: time(to).nanoseconds) }
         }
+        for removal in evidence.commands.removals { heap.push(.removed(node: removal.node), at: time(removal.time.lowerBound).nanoseconds) }
+        for write in evidence.commands.writes {
+            let (sent, answered) = (time(write.time.lowerBound).nanoseconds, time(write.time.upperBound).nanoseconds)
+            agents[write.node].writing.insert(UInt64(clamping: sent)...UInt64(clamping: answered))
+        }
         for (index, occurrence) in evidence.faults.occurrences.enumerated() {
             heap.push(.faultStarts(index), at: occurrence.start.nanoseconds)
             if let end = occurrence.end { heap.push(.faultEnds(index), at: end.nanoseconds) }
@@ -104,15 +110,15 @@ package final class LiveEvaluator: ClusterView {
         heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
         heap.push(.sample, at: recorder.interval)
         for entry in evidence.acknowledged.sorted(by: { ($0.node, $0.actor, $0.version) < ($1.node, $1.actor, $1.version) }) {
-            referee.acknowledged.record(host: writer(entry), actor: entry.actor, version: entry.version, rows: entry.rows)
+            referee.acknowledged.record(host: writer(entry.actor, at: entry.node), actor: entry.actor, version: entry.version, rows: entry.rows)
         }
         referee.acknowledged.exempt(evidence.uncertain)
     }
 
     /// The writer index of a transaction. An agent counts as a new writer after its disk was wiped, because it no longer knows its earlier
     /// writes. The agent's index is this value modulo the number of agents.
-    private func writer(_ entry: LiveEvidence.Acknowledged) -> Int {
-        entry.node + agents.count * (agents[entry.node].actors.firstIndex(of: entry.actor) ?? 0)
+    func writer(_ actor: ActorID, at node: Int) -> Int {
+        node + agents.count * (agents[node].actors.firstIndex(of: actor) ?? 0)
     }
 
     /// Processes all recorded events and evaluates every check.
@@ -138,6 +144,9 @@ package final class LiveEvaluator: ClusterView {
             agents[node].lastStalled = now
             recorder.changed(node, to: .up, at: now)
             referee.catchUpBegins(in: self)
+        case .removed(let node):
+            agents[node].isRemoved = true
+            referee.renumbered(agents[node].identity, above: 0, in: self)
         case .faultStarts(let index):
             activeFaults += 1
             referee.faultStarted(index, at: now)
@@ -164,6 +173,9 @@ package final class LiveEvaluator: ClusterView {
         if agent.process !== process { processStarts(process, agent) }
         if case .transactionCommitted(let chunks) = step.event, let version = chunks.first?.id.version, now >= .zero {
             referee.committed(version: version, by: process.node, at: now)
+            if agent.writing.contains(UInt64(now.nanoseconds)) {
+                referee.acknowledged.record(host: writer(process.actor, at: agent.index), actor: process.actor, version: version, rows: [])
+            }
         }
         if case .commanded(.confirm(let request)) = step.event, case .atLeast(let count) = request.wanted {
             referee.metrics.wants(count, of: request.version, by: process.node)
@@ -241,7 +253,7 @@ package final class LiveEvaluator: ClusterView {
     }
 
     package func visitRows(ofTable table: Int, at agent: RecordedAgent, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool {
-        guard case .rows(let tables)? = evidence.tables[agent.index] else { return false }
+        guard case .rows(let tables)? = evidence.tables[agent.index], !evidence.missingTables.contains(table) else { return false }
         for row in tables[table] { visit(row) }
         return true
     }

@@ -23,6 +23,9 @@ package struct LiveEvidence: Sendable {
     package var refused: UInt64 = 0
     /// Each agent's tables at the end, or nil if it was not running.
     package var tables: [Tables?] = []
+    /// The indices of the scenario's tables that a migration has dropped or renamed.
+    package var missingTables: [Int] = []
+    package var commands = Commands()
     /// The problems found by verifying each agent's database after the run, or nil if it was not verified.
     package var verification: [[String]?] = []
     /// The agents' results for the SQL checks, and the outcomes of the `sql` workloads.
@@ -81,6 +84,25 @@ package struct LiveEvidence: Sendable {
             self.from = from
             self.to = to
         }
+    }
+
+    /// A successful request about a node, from when it was sent until its response.
+    package struct Request: Sendable {
+        package var node: Int
+        package var time: ClosedRange<Instant>
+
+        package init(node: Int, time: ClosedRange<Instant>) { (self.node, self.time) = (node, time) }
+    }
+
+    /// What became of the requests of clients and operators.
+    package struct Commands: Sendable {
+        /// Writes whose responses name no version. Whatever their nodes committed meanwhile counts as acknowledged.
+        package var writes: [Request] = []
+        package var removals: [Request] = []
+        /// Why none of the requests of a firing succeeded, by its index in the fault plan.
+        package var failures: [Int: String] = [:]
+
+        package init() {}
     }
 
     package struct Acknowledged: Sendable {

@@ -13,6 +13,10 @@ package final class RecordedAgent: ObservedNode {
     /// The actors that this agent has used, in order. There are several if its disk was wiped.
     var actors: [ActorID] = []
 
+    package var isRemoved = false
+    /// The nanoseconds of the run during which it was serving one of `LiveEvidence.Commands.writes`.
+    var writing = IntervalSet()
+
     init(index: Int) { self.index = index }
 
     package var isUp: Bool { process != nil }

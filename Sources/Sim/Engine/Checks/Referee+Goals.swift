@@ -18,7 +18,7 @@ extension Referee {
 
     /// Called when a clone gives up its actor ID. Versions above `floor` that no remaining node has will reappear under the new ID, so
     /// goals stop requiring them. The same goes for the versions that only a removed host has.
-    func renumbered(_ actor: ActorID, above floor: UInt64, in cluster: some ClusterView) {
+    package func renumbered(_ actor: ActorID, above floor: UInt64, in cluster: some ClusterView) {
         guard floor < .max else { return }
         var gone = IntervalSet((floor + 1)...(.max))
         for node in cluster.observed where !node.isRemoved { gone.remove(node.ledger?[actor]?.complete ?? IntervalSet()) }

@@ -27,11 +27,6 @@ public struct NodeSettings: Hashable, Sendable {
         return settings
     }
 
-    /// True if a key is set that shortens a retention, or that changes readiness or isolation.
-    package var hasSimulatedTimes: Bool {
-        NodeKey.controllers.contains { $0.isPrinted(of: self) } || membership.forgetDownAfter != MembershipConfiguration().forgetDownAfter
-    }
-
     /// The protocol configuration alone.
     package var protocolSettings: ProtocolSettings {
         var settings = ProtocolSettings()

@@ -1,0 +1,188 @@
+import PatinaAgent
+import PatinaClient
+import PatinaHost
+import PatinaJSON
+import PatinaProtocol
+import PatinaSim
+import PatinaStore
+import Synchronization
+
+/// Sends the requests of a live run's clients and operators to the agents' front ends: migrations, keys, services, pauses and removals.
+final class CommandDriver: Sendable {
+    private enum Bounds {
+        /// Longer than an agent retries a migration.
+        static let answer = Duration.seconds(40)
+        static let retryPause = Duration.milliseconds(200)
+    }
+
+    private let plan: LivePlan
+    private let fleet: AgentFleet
+    private let files: AgentFiles
+    private let addresses: LoopbackPlan
+    private let services: [ServiceHost]
+    private let record = Mutex(LiveEvidence.Commands())
+    /// The number of active faults that keep each table paused.
+    private let pauses = Mutex<[String: Int]>([:])
+
+    init(plan: LivePlan, fleet: AgentFleet, files: AgentFiles, addresses: LoopbackPlan, services: [ServiceHost]) {
+        (self.plan, self.fleet, self.files, self.addresses, self.services) = (plan, fleet, files, addresses, services)
+    }
+
+    var results: LiveEvidence.Commands { record.withLock { $0 } }
+
+    /// Runs until the last request is answered, or until the task is cancelled.
+    func run(zero: Instant) async {
+        record.withLock { for step in plan.commands { $0.failures[step.firing] = "the run ended before the agent responded" } }
+        await withDiscardingTaskGroup { group in
+            for steps in Dictionary(grouping: plan.commands, by: \.sender).values {
+                group.addTask {
+                    for step in steps {
+                        do { try await Monotonic.sleep(until: zero + (step.at - .zero)) } catch { return }
+                        await self.attempt(step)
+                    }
+                }
+            }
+        }
+    }
+
+    private func attempt(_ step: CommandStep) async {
+        do {
+            try await perform(step)
+            record.withLock { $0.failures[step.firing] = nil }
+        } catch {
+            // A firing has had an effect once any of its requests has succeeded.
+            record.withLock { if $0.failures[step.firing] != nil, !Task.isCancelled { $0.failures[step.firing] = "\(error)" } }
+        }
+    }
+
+    private func perform(_ step: CommandStep) async throws {
+        switch step.kind {
+        case .migrate(let action, let node):
+            try await write(at: node) { try await migrate(action, at: node, mark: step.firing * plan.nodes + node) }
+        case .command(let action, let node):
+            try await write(at: node) { try await send(action, to: node, mark: step.firing * plan.nodes + node) }
+        case .service(let action, let node, let isEnd):
+            // A backend fails whether or not its agent is running.
+            if case .fail = action.change { return try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
+            try await write(at: node) { try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
+        case .remove(let action): try await remove(action)
+        case .pause(let action, false): try await pause(action)
+        case .pause(let action, true): for table in action.tables { try await resume(table, preferring: action.resumers) }
+        }
+    }
+
+    /// As in a simulation, a request to an agent that is down or paused is lost.
+    private func write(at node: Int, _ request: () async throws -> Void) async throws {
+        guard await fleet.responsive.contains(node) else { throw LiveError("node:\(node) was not running") }
+        let sent = Monotonic.now
+        try await request()
+        record.withLock { $0.writes.append(LiveEvidence.Request(node: node, time: sent...Monotonic.now)) }
+    }
+
+    private func admin(_ node: Int) -> AdminClient { AdminClient(path: files.adminSocket(node)) }
+
+    private func transact(_ statements: [String], at node: Int) async throws {
+        var client = AgentClient(address: addresses.bound(node))
+        client.timeout = Bounds.answer
+        var options = ExecuteOptions()
+        options.retries = 0
+        _ = try await client.execute(statements.map { Statement($0) }, options: options)
+    }
+
+    // MARK: Clients
+
+    /// - Parameter mark: a number that no other request has.
+    private func migrate(_ action: MigrationAction, at node: Int, mark: Int) async throws {
+        switch action.source {
+        case .statements(let statements): try await transact(statements, at: node)
+        case .random(let seed):
+            let tables = try await admin(node).schema().tables.tables.filter { !MigrationRecipe.owns($0) }
+            var migration = RandomMigration(
+                schema: DeclaredSchema(tables: tables), protecting: plan.scenario.schema.flatMap(\.tableNames) + AgentTables.all.map(\.name),
+                random: Random(seed: seed).fork("node", UInt64(node)))
+            try await transact(migration.step(mark: mark).statements, at: node)
+        case .recipe(let seed):
+            var random = Random(seed: seed).fork("node", UInt64(node))
+            let recipe = try MigrationRecipe(in: try await admin(node).schema().tables, wall: 0, random: &random) { [] }
+            try await transact(recipe.statements(mark: mark), at: node)
+        }
+    }
+
+    private func send(_ action: CommandAction, to node: Int, mark: Int) async throws {
+        var random = Random(seed: action.seed).fork("node", UInt64(node))
+        let consul = ConsulRequests(address: addresses.consul(node))
+        switch action.command {
+        case .keyPut(let key, let value): try await consul.write(Array(value.utf8), to: key)
+        case .keyWrite:
+            let key = "key-\(random.below(1 + random.below(CommandAction.keyCount)))"
+            try await consul.write(random.below(2) == 0 ? Array("value-\(mark)".utf8) : nil, to: key)
+        case .serialInsert(let width):
+            let table = AgentTables.serial(width).name
+            let session = try await PostgresClient(to: addresses.postgres(node), timeout: Bounds.answer)
+            try await session.run(Statement("CREATE TABLE IF NOT EXISTS \(table) (id serial\(width.rawValue / 8) PRIMARY KEY, writer text)"))
+            try await session.run(Statement("INSERT INTO \(table) (writer) VALUES ('\(mark)')"))
+        case .tokenChange:
+            let name = "token-\(random.below(CommandAction.tokenCount))"
+            var request = ClusterTokenRequest(random.below(3) == 0 ? .revoke(name) : .rotate(name))
+            request.wait = 0
+            guard (try? await request.send(to: admin(node))) == nil else { return }
+            request.action = .create(TokenGrant(name, read: ["*"], write: [], follow: [], administers: false))
+            _ = try await request.send(to: admin(node))
+        case .tableDrop:
+            let tables = try await admin(node).schema().tables.tables.filter { $0.name.hasPrefix("dropped_") }
+            try await transact(RandomMigration.Step(creatingOrDropping: tables, mark: mark, random: &random).statements, at: node)
+        }
+    }
+
+    // MARK: Operators
+
+    private func firstMember(of nodes: [Int]) async throws -> Int {
+        let members = await fleet.members
+        guard let node = nodes.first(where: members.contains) else { throw LiveError("none of the operator's nodes was running") }
+        return node
+    }
+
+    private func remove(_ action: RemovalAction) async throws {
+        // A host removes itself only if the scenario leaves no other choice.
+        let author = try await firstMember(of: action.authors.filter { action.authors == action.nodes || !action.nodes.contains($0) })
+        var errors: [any Error] = []
+        for node in action.nodes {
+            let (name, sent) = (AgentFiles.hostName(node), Monotonic.now)
+            do {
+                if case .forget = action.manner {
+                    _ = try await admin(author).send(.host(.forget(name: name, prunes: true)))
+                    continue
+                }
+                _ = try await admin(author).send(.host(.remove(HostRemovalRequest(name: name, isForced: true, wait: 0))))
+                await fleet.noteRemoval(node)
+                record.withLock { $0.removals.append(LiveEvidence.Request(node: node, time: sent...Monotonic.now)) }
+            } catch {
+                errors.append(error)
+            }
+        }
+        if errors.count == action.nodes.count, let error = errors.first { throw error }
+    }
+
+    private func pause(_ action: TablePauseAction) async throws {
+        let node = try await firstMember(of: action.pausers)
+        for table in action.tables {
+            _ = try await admin(node).send(.table(.pause(table, wait: 0)))
+            pauses.withLock { $0[table, default: 0] += 1 }
+        }
+    }
+
+    /// A node can end only the pauses that it has received, so this retries until some node lists the table as paused.
+    private func resume(_ table: String, preferring nodes: [Int]) async throws {
+        guard let active = pauses.withLock({ $0[table] }) else { throw LiveError("the table \(table) could not be paused") }
+        pauses.withLock { $0[table] = active > 1 ? active - 1 : nil }
+        var isResumed = active > 1
+        while !isResumed {
+            let members = await fleet.members
+            for node in nodes.filter(members.contains) + members.filter({ !nodes.contains($0) }) {
+                let documents = try? await admin(node).send(.table(.resume(table, wait: 0)))
+                if documents?.first?["changed"] == .boolean(true) { isResumed = true }
+            }
+            if !isResumed { try await Task.sleep(for: Bounds.retryPause) }
+        }
+    }
+}

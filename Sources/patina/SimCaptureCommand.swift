@@ -5,6 +5,7 @@ import PatinaIO
 import PatinaJSON
 import PatinaProtocol
 import PatinaSim
+import PatinaStore
 
 /// The command `patina sim capture`.
 struct SimCapture: ParsableCommand {
@@ -26,6 +27,9 @@ struct SimCapture: ParsableCommand {
     @Option(help: ArgumentHelp("How long to measure, from 1s to 1h.", valueName: "duration"))
     var window = "30s"
 
+    @Option(help: ArgumentHelp("How long the scenario runs, from 20s to 1h. (default: 55s to 2m, by the load)", valueName: "duration"))
+    var duration: String?
+
     @Flag(help: "Replace the scenario and its schema file even if they were edited after an earlier capture.")
     var force = false
 
@@ -44,14 +48,20 @@ struct SimCapture: ParsableCommand {
         guard let length = Quantity.duration(window), SurveyLimits.window.contains(length) else {
             throw Failure("--window \(window) is not a duration from 1s to 1h, such as 30s or 5m", code: 2)
         }
+        let runTime = try duration.map { text in
+            guard let time = Quantity.duration(text), time >= .seconds(20), time <= .seconds(3_600) else {
+                throw Failure("--duration \(text) is not a duration from 20s to 1h, such as 30s or 5m", code: 2)
+            }
+            return time
+        }
         guard let name = stem.split(separator: "/", omittingEmptySubsequences: false).last, !name.isEmpty, !FileAccess.isDirectory(out)
         else { throw Failure("--out \(out) is not a file name; use a name such as cluster.toml", code: 2) }
         // Fail before the window, not after it.
         let folder = FileAccess.resolve(".", besides: out)
         guard access(folder, W_OK) == 0 else { throw Failure("cannot write \(out): \(String(cString: strerror(errno)))") }
 
-        let observation = if let simulated { try simulate(simulated, for: length) } else { try await ask(for: length) }
-        let captured = CapturedCluster(observation, name: String(name))
+        let (observation, shared) = if let simulated { try simulate(simulated, for: length) } else { try await ask(for: length) }
+        let captured = CapturedCluster(observation, name: String(name), shared: shared, duration: runTime)
         let schemaPath = FileAccess.resolve(captured.schemaFile, besides: out)
         var outputs = [(path: out, text: captured.scenario)]
         if let schema = captured.schema { outputs.append((schemaPath, schema)) }
@@ -70,6 +80,7 @@ struct SimCapture: ParsableCommand {
         var scenarioHash = ""
         do throws(ScenarioError) { scenarioHash = try Scenario.load(path: out).hash } catch { Output.error("warning: \(error)") }
         try write(captured.measured(scenarioHash: scenarioHash).json, to: added + "/metrics.json", in: added)
+        try write(captured.baseline.json, to: measuredFolder + "/" + CapturedBaseline.fileName)
 
         let files: [(String, JSONValue)] = [
             ("scenario", .string(out)), ("scenario_written", .boolean(!isKept)), ("schema", schemaFile.map(JSONValue.string) ?? .null),
@@ -120,7 +131,7 @@ struct SimCapture: ParsableCommand {
 
     // MARK: Observing
 
-    private func simulate(_ file: String, for length: Duration) throws -> ClusterObservation {
+    private func simulate(_ file: String, for length: Duration) throws -> (ClusterObservation, DeclaredSchema?) {
         do throws(ScenarioError) {
             let scenario = try Scenario.load(path: file)
             return try SimulatedSurvey.observe(scenario, seed: scenario.seeds.first, window: length)
@@ -129,7 +140,7 @@ struct SimCapture: ParsableCommand {
         }
     }
 
-    private func ask(for length: Duration) async throws -> ClusterObservation {
+    private func ask(for length: Duration) async throws -> (ClusterObservation, DeclaredSchema?) {
         var client = AdminClient(path: try global.adminSocket())
         client.dialect = .patina
         let begun = try await send(.begin(window: length), to: client)
@@ -145,11 +156,25 @@ struct SimCapture: ParsableCommand {
             try await Task.sleep(for: .milliseconds(done + 1 < total ? 1_000 : 100))
             let documents = try await send(.fetch(id: id), to: client)
             if documents.isEmpty { continue }
+            let shared = try await sharedSchema(client)
             do throws(MalformedInput) {
-                return try AdminCaptureCommand.observation(in: documents)
+                return (try AdminCaptureCommand.observation(in: documents), shared)
             } catch {
                 throw Failure("cannot read the agent's response: \(error); run the same release of patina as the agent")
             }
+        }
+    }
+
+    private func sharedSchema(_ client: AdminClient) async throws -> DeclaredSchema? {
+        do throws(AdminClient.Failure) {
+            let schema = try await client.schema()
+            return schema.isShared ? schema.tables : nil
+        } catch .refused(let reason) {
+            // Release 0.4.0 has neither this command nor the shared schema.
+            Output.error("warning: assuming schema files, because the agent did not describe its schema: \(reason)")
+            return nil
+        } catch {
+            throw Failure("\(error)")
         }
     }
 

@@ -150,7 +150,7 @@ final class CommandDriver: Sendable {
             let (name, sent) = (AgentFiles.hostName(node), Monotonic.now)
             do {
                 if case .forget = action.manner {
-                    _ = try await admin(author).send(.host(.forget(name: name, prunes: true)))
+                    _ = try await admin(author).send(.host(.forget(name: name, prunes: false)))
                     continue
                 }
                 _ = try await admin(author).send(.host(.remove(HostRemovalRequest(name: name, isForced: true, wait: 0))))

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -106,21 +107,5 @@ extension NodeRuntime: SurveyAccess {
         }
         if isSchemaShared { observation.useNames(of: try await schemaState().schema) }
         return .finished(observation)
-    }
-}
-
-extension ClusterObservation {
-    /// Changes name a table of the shared schema by its ID, and the configuration may use a former name.
-    fileprivate mutating func useNames(of schema: DeclaredSchema) {
-        let names = Dictionary(schema.tables.map { (folded($0.id), $0.name) }) { first, _ in first }
-        var renamed = SortedDictionary<WriteProfile.Stream, WriteProfile.Totals>()
-        for (stream, totals) in writes.streams {
-            var stream = stream
-            stream.table = names[folded(stream.table)] ?? stream.table
-            renamed.update(stream, initial: WriteProfile.Totals()) { $0.add(totals) }
-        }
-        writes.streams = renamed
-        let configured = latestWriteWins
-        latestWriteWins += schema.visibleTables.filter { configured.contains(where: $0.wasConfigured) }.map(\.name)
     }
 }

@@ -16,7 +16,7 @@ public enum Catalogue {
             let keys = kind.keys.map { key in
                 "`\(key.name)`\(key.fallback.map { " (\(plain($0.text)))" } ?? ""): \(key.summary)"
             }
-            let engines = kind.engines.map(\.rawValue).joined(separator: ", ")
+            let engines = kind.engines.map(\.rawValue).joined(separator: ", ") + (kind.notLive.map { " only: \($0)" } ?? "")
             lines.append(
                 "| `\(kind.name)`\(kind.lasts ? "" : " (an instant)") | \(kind.summary) | \(keys.joined(separator: "; ")) | \(engines) |")
         }

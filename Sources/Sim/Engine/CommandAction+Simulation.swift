@@ -38,9 +38,6 @@ private struct SimulatedClient {
         var column: (table: String, name: String)? { (key, "id") }
     }
 
-    /// Few keys and tokens, so that commands collide.
-    private static let (keyCount, tokenCount, tableLimit) = (12, 2, 3)
-
     let host: SimulatedHost
     let process: Process
     let store: Store
@@ -71,7 +68,7 @@ private struct SimulatedClient {
 
     private mutating func writeRandomKey() throws(StoreError) -> TransactionOutcome? {
         // The higher keys are written less often, so that their marks grow old.
-        let key = "key-\(random.below(1 + random.below(Self.keyCount)))"
+        let key = "key-\(random.below(1 + random.below(CommandAction.keyCount)))"
         return try write(random.below(2) == 0 ? "value-\(mark)" : nil, to: key)
     }
 
@@ -106,7 +103,8 @@ private struct SimulatedClient {
 
     private mutating func changeToken() throws(StoreError) -> TransactionOutcome? {
         guard availability.hasSynced, availability.removal == nil else { return nil }
-        let (name, ledger) = ("token-\(random.below(Self.tokenCount))", TokenLedger<SimulatedSecret>(try store.clusterRecords(of: .token)))
+        let name = "token-\(random.below(CommandAction.tokenCount))"
+        let ledger = TokenLedger<SimulatedSecret>(try store.clusterRecords(of: .token))
         let lineages = ledger.secrets.filter { $0.name == name }.map(\.lineage)
         if !lineages.isEmpty, random.below(3) == 0 {
             guard let changes = try? ledger.revocation(of: name, now: wall) else { return nil }
@@ -137,11 +135,7 @@ private struct SimulatedClient {
             checks.drops.reverted(drop, of: table.id, outcome, at: host)
             return outcome
         }
-        var step = RandomMigration.Step(statements: ["CREATE TABLE dropped_\(mark) (k INTEGER PRIMARY KEY, v TEXT)"])
-        if let table = random.element(of: tables), tables.count >= Self.tableLimit || random.below(3) > 0 {
-            let row = MarkedRow(mark, in: table)
-            step = random.below(2) == 0 ? .init(statements: [row.insert], marked: row) : .init(statements: ["DROP TABLE \(table.name)"])
-        }
+        let step = RandomMigration.Step(creatingOrDropping: tables, mark: mark, random: &random)
         let before = store.clusterRecordRevision
         let outcome = try store.transact(step.statements.map { Statement($0) })
         if let row = step.marked, let version = outcome.version { schema?.acknowledged(row, version: version, by: host) }

@@ -23,18 +23,33 @@ package struct CapturedCluster {
 
     private let observation: ClusterObservation
     private let name: String
+    private let shared: DeclaredSchema?
+    private let seconds: (warmup: Int, load: Int, drain: Int)
     private let network: CapturedNetwork
     private let load: CapturedLoad
     private let propagation: CapturedPropagation
 
     private var nodes: Int { min(network.hosts, ScenarioReader.nodesMaximum) }
     private var isLarge: Bool { nodes > Self.largeCluster }
+    /// Light nodes do not support the shared schema.
+    private var sharesSchema: Bool { shared != nil && !isLarge }
 
-    /// - Parameter name: the scenario's name. The schema file is `NAME.schema.sql`.
-    package init(_ observation: ClusterObservation, name: String) {
+    /// - Parameters:
+    ///   - name: the scenario's name. The schema file is `NAME.schema.sql`.
+    ///   - shared: the cluster's shared schema, without the built-in tables.
+    ///   - duration: the length of the run. By default it depends on the load.
+    package init(_ observation: ClusterObservation, name: String, shared: DeclaredSchema? = nil, duration: Duration? = nil) {
         let network = CapturedNetwork(observation)
         (self.observation, self.name, self.network) = (observation, name, network)
-        load = CapturedLoad(observation, network, stores: network.hosts > Self.largeCluster ? Self.realStores : network.hosts)
+        self.shared = shared
+        let isLarge = network.hosts > Self.largeCluster
+        load = CapturedLoad(observation, network, stores: isLarge ? Self.realStores : network.hosts, shared: isLarge ? nil : shared)
+        if let total = duration.map({ Int($0.components.seconds) }) {
+            let (warmup, drain) = (min(10, total / 6), min(30, total / 3))
+            seconds = (warmup, total - warmup - drain, drain)
+        } else {
+            seconds = (10, load.seconds, 30)
+        }
         propagation = CapturedPropagation(observation)
         let isPlain = load.schema.utf8.allSatisfy { $0 >= 0x20 && $0 != 0x7F || $0 == 0x0A || $0 == 0x09 }
         if load.schema.utf8.count > Self.inlineSchemaBytes || !isPlain || load.schema.utf8.firstRange(of: "'''".utf8) != nil {
@@ -53,7 +68,8 @@ package struct CapturedCluster {
             let workloads = load.workloads(limit: limit)
             guesses = hostGuesses + network.guesses + node.guesses + load.guesses + workloads.guesses
             if load.initialRows.count > limit { guesses.append("Only the \(limit) largest tables have initial rows.") }
-            scenario = head + topology + network.text + node.text + schemaSection(limit: limit) + workloads.text + Self.tail
+            scenario = head + topology + network.text + node.text + schemaSection(limit: limit) + workloads.text
+            scenario += load.registrations(at: .seconds(seconds.warmup) / 2) + tail
             if scenario.utf8.count <= Self.byteLimit { break }
         }
     }
@@ -70,6 +86,7 @@ package struct CapturedCluster {
         if silent > 0 { notes.append("No measurements arrived from \(Figure.count(silent, "host")).") }
         if network.hosts > nodes { notes.append("The cluster has \(network.hosts) hosts, and the simulator supports \(nodes).") }
         if isLarge { notes.append("Only \(Self.realStores) nodes run SQLite. Remove real_stores for disk faults or your own SQL.") }
+        if isLarge, shared != nil { notes.append("A scenario of this size has schema files instead of the shared schema.") }
         return notes + ["All hosts get the asked agent's settings, unlimited bandwidth, and evenly used keys."]
     }
 
@@ -87,9 +104,9 @@ package struct CapturedCluster {
             about = \(TOMLText.quote(about))
 
             [run]
-            duration = "\(10 + load.seconds + 30)s"
-            warmup = "10s"
-            drain = "30s" # Writes and faults end this long before the run does.
+            duration = "\(seconds.warmup + seconds.load + seconds.drain)s"
+            warmup = "\(seconds.warmup)s"
+            drain = "\(seconds.drain)s" # Writes and faults end this long before the run does.
             load = 1 # Multiplies all write rates.
 
             """
@@ -129,6 +146,7 @@ package struct CapturedCluster {
             notes.append("A scenario cannot express these settings: \(changed.refused.joined(separator: ", ")).")
         }
         var text = "\n[node]\ndisk.synchronous = \"\((Synchronous(rawValue: observation.synchronous) ?? .full).rawValue)\"\n"
+        if sharesSchema { text += "defaults = \"agent\"\n" }
         let merges = observation.reports.flatMap(\.mergeTimes).map { min(Figure.milliseconds($0), 60_000) }.sorted()
         if merges.count >= 10, let low = Figure.percentile(5, of: merges), let high = Figure.percentile(99, of: merges) {
             // Flush times are skewed, and a range around their median would make the simulation too fast. This one keeps their mean.
@@ -146,14 +164,19 @@ package struct CapturedCluster {
     }
 
     private func schemaSection(limit: Int) -> String {
-        guard !load.tableNames.isEmpty else { return "" }
-        var text = "\n[schema]\n"
+        var text = "\n[schema]\n" + (sharesSchema ? "shared = true\n" : "")
+        guard !load.tableNames.isEmpty else { return sharesSchema ? text : "" }
+        let columns = shared?.visibleTables.flatMap(\.columns) ?? []
+        if sharesSchema, columns.contains(where: { $0.annotations[key: "pg.type"] != nil }) {
+            text += "dialect = \"postgres\" # Of the migrations, workloads and rules that you add.\n"
+        }
         text += schema == nil ? "sql = '''\n\(load.schema)'''\n" : "files = [\(TOMLText.quote(schemaFile))]\n"
         let rows = load.initialRows.prefix(limit).map { "  \($0.text),\n" }
         return rows.isEmpty ? text : text + "rows = [\n\(rows.joined())]\n"
     }
 
-    private static let tail = """
+    private var tail: String {
+        """
 
         # Remove the comment signs to add a fault. `patina sim faults --list` prints all kinds.
         # [[fault]]
@@ -167,9 +190,10 @@ package struct CapturedCluster {
         [[check]]
         eventually = "converged"
         after = "heal"
-        within = "30s"
+        within = "\(seconds.drain)s"
 
         """
+    }
 
     // MARK: Other outputs
 
@@ -183,6 +207,13 @@ package struct CapturedCluster {
         guard propagation.all.count > 0 else { return nil }
         let (median, tail) = (propagation.all.value(of: .p50), propagation.all.value(of: .p99))
         return "\(Figure.text(median)) ms at the median and \(Figure.text(tail)) ms at p99"
+    }
+
+    package var baseline: CapturedBaseline {
+        let samples = propagation.all.count > 0 ? propagation.all : nil
+        return CapturedBaseline(
+            hosts: Double(network.hosts), transactionsPerSecond: load.transactionsPerSecond, median: samples?.value(of: .p50),
+            tail: samples?.value(of: .p99))
     }
 
     /// What the cluster measured, for `patina compare`.
@@ -208,7 +239,7 @@ package struct CapturedCluster {
                 ("name", .string(table.name)), ("rows", table.rows.map(JSONValue.unsigned) ?? .null),
                 ("bytes", table.bytes.map(JSONValue.unsigned) ?? .null))
         }
-        let writes = load.streams.map { stream in
+        func describe(_ stream: CapturedLoad.Stream) -> JSONValue {
             JSONValue.members(
                 ("table", .string(stream.table)), ("region", region(network.regions.count == 1 ? 0 : stream.region)),
                 ("operation", .string("\(stream.operation)")), ("transactions_per_second", number(stream.transactions)),
@@ -220,7 +251,8 @@ package struct CapturedCluster {
             ("p99_ms", samples.count == 0 ? .null : number(samples.value(of: .p99))))
         return [
             ("window_seconds", number(Figure.milliseconds(observation.window) / 1_000)), ("hosts", .integer(Int64(network.hosts))),
-            ("regions", .array(regions)), ("links", .array(links)), ("tables", .array(tables)), ("writes", .array(writes)),
+            ("regions", .array(regions)), ("links", .array(links)), ("tables", .array(tables)),
+            ("writes", .array(load.streams.map(describe))), ("unassigned_writes", .array(load.unassigned.map(describe))),
             ("propagation", latency), ("clock_spread_ms", number(Figure.milliseconds(propagation.clockSpread))),
             ("guesses", .array(guesses.map(JSONValue.string))), ("measurement_notes", .array(propagation.notes.map(JSONValue.string))),
         ]

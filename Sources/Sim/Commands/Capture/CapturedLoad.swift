@@ -1,5 +1,8 @@
+import PatinaDiscovery
+import PatinaHost
 import PatinaProtocol
 import PatinaSimScenario
+import PatinaStore
 import PatinaTOML
 
 /// The tables of an observed cluster, their initial rows and the workloads that write them.
@@ -16,6 +19,9 @@ struct CapturedLoad {
     /// The load lasts as long as this many deliveries take, within `loadSeconds`.
     private static let deliveries = 3e6
     private static let loadSeconds = 15.0...80
+    /// The most instances that a simulated host registers at the start.
+    private static let instanceLimit = 20
+    private static let (serviceTable, keyTable) = (ServiceTables.names[0], BuiltInTable.keyValues.name)
 
     /// Writes of one kind to one table, per second.
     struct Stream {
@@ -36,6 +42,11 @@ struct CapturedLoad {
 
     /// The busiest first.
     private(set) var streams: [Stream] = []
+    /// Those of `streams` whose table is not in the scenario.
+    private(set) var unassigned: [Stream] = []
+    /// `streams` as the workloads write them, at the same total rate.
+    private var modelled: [Stream] = []
+    private var (keyCount, instancesPerHost) = (0, 0)
     private(set) var schema = ""
     private(set) var tableNames: [String] = []
     /// The largest first.
@@ -53,14 +64,16 @@ struct CapturedLoad {
     }
 
     /// - Parameter stores: the number of nodes that will run SQLite.
-    init(_ observation: ClusterObservation, _ network: CapturedNetwork, stores: Int) {
+    /// - Parameter shared: the scenario's shared schema. Services and keys then go through the agents' own interfaces.
+    init(_ observation: ClusterObservation, _ network: CapturedNetwork, stores: Int, shared: DeclaredSchema? = nil) {
         self.network = network
         findStreams(observation)
-        defineTables(observation)
-        streams.removeAll { [shapes] in shapes[$0.table] == nil }
+        defineTables(observation, shared)
+        assignStreams(hasAgents: shared != nil)
+        if shared != nil { countServicesAndKeys(observation) }
         chooseInitialRows(observation, stores: stores)
         if streams.isEmpty { guesses.append("The cluster wrote nothing during the window, so there is no [[workload]].") }
-        let latest = observation.latestWriteWins.filter { name in streams.contains { $0.table.lowercased() == name.lowercased() } }
+        let latest = observation.latestWriteWins.filter { name in streams.contains { shapes[$0.table] != nil && $0.table.lowercased() == name.lowercased() } }
         if !latest.isEmpty { guesses.append("Inserts count as updates where the latest write wins: \(Figure.list(latest)).") }
     }
 
@@ -90,14 +103,25 @@ struct CapturedLoad {
         return result.sorted { $0.transactions != $1.transactions ? $0.transactions > $1.transactions : key($0) < key($1) }
     }
 
-    private mutating func defineTables(_ observation: ClusterObservation) {
+    private mutating func defineTables(_ observation: ClusterObservation, _ shared: DeclaredSchema?) {
         var (unchecked, simplified, dropped): ([String], [String], [String]) = ([], [], [])
         let written = Set(streams.map(\.table))
         let large = Set(streams.filter { $0.bytes >= Self.largeRowBytes * $0.rows }.map(\.table))
-        for table in observation.tables {
+        var unlinked: [String] = []
+        let declarations = shared?.visibleTables.sorted { $0.name < $1.name }
+        let sizes = Dictionary(observation.tables.map { ($0.name, $0) }) { first, _ in first }
+        let tables = declarations?.map { sizes[$0.name] ?? ClusterObservation.Table(name: $0.name, sql: "") } ?? observation.tables
+        for (index, var table) in tables.enumerated() {
             // A table that was not counted gets initial rows too.
-            let isWritten = table.rows != 0 || written.contains(table.name)
-            guard let captured = CapturedTable(table, isWritten: isWritten, hasLargeValues: large.contains(table.name)) else {
+            var isWritten = table.rows != 0 || written.contains(table.name)
+            if let shared, let declared = declarations?[index] {
+                // It stands for a view, a sequence or a type.
+                if declared.annotations[key: "pg.kind"] != nil || declared.columns.isEmpty { isWritten = false }
+                table.define(as: declared, in: shared, hasForeignKeys: !isWritten)
+                if isWritten, declared.constraints.contains(where: { $0.foreignKey != nil }) { unlinked.append(table.name) }
+            }
+            let isLarge = large.contains(table.name)
+            guard let captured = CapturedTable(table, isWritten: isWritten, hasLargeValues: isLarge, isShared: shared != nil) else {
                 dropped.append(table.name)
                 continue
             }
@@ -110,10 +134,51 @@ struct CapturedLoad {
         if !unchecked.isEmpty {
             guesses.append("Workloads write generated values, so \"1 OR\" disables the CHECK constraints of \(Figure.list(unchecked)).")
         }
+        if !unlinked.isEmpty { guesses.append("Generated rows have no parents, so the foreign keys of \(Figure.list(unlinked)) are left out.") }
         if !simplified.isEmpty {
             guesses.append("These tables cannot take generated rows as declared, and have plain columns: \(Figure.list(simplified)).")
         }
         if !dropped.isEmpty { guesses.append("These tables are not valid in a scenario and are left out: \(Figure.list(dropped)).") }
+    }
+
+    /// Writes whose table is not in the scenario still load the cluster, so they become inserts into a table of their own.
+    private mutating func assignStreams(hasAgents: Bool) {
+        var standIn = "unassigned_writes"
+        while tableNames.contains(where: { folded($0) == standIn }) { standIn += "_" }
+        for var stream in streams {
+            defer { modelled.append(stream) }
+            guard shapes[stream.table] == nil else { continue }
+            if hasAgents, stream.table == Self.keyTable {
+                stream.operation = .update
+            } else if hasAgents, (ServiceTables.names + [BuiltInTable.details.name]).contains(stream.table) {
+                (stream.table, stream.operation) = (Self.serviceTable, .update)
+            } else {
+                unassigned.append(stream)
+                (stream.table, stream.operation) = (standIn, .insert)
+            }
+        }
+        modelled = Self.merged(modelled)
+        let table = ClusterObservation.Table(name: standIn, sql: "CREATE TABLE \(standIn) (id INTEGER NOT NULL PRIMARY KEY, value TEXT)")
+        guard !unassigned.isEmpty, let captured = CapturedTable(table, isWritten: true) else { return }
+        schema += captured.sql
+        tableNames.append(standIn)
+        shapes[standIn] = captured.shape
+        let (rate, names) = (unassigned.reduce(0) { $0 + $1.transactions }, Set(unassigned.map(\.table)).sorted())
+        guesses.append(
+            "\(Figure.text(rate)) transactions a second wrote to tables that are internal, dropped or unknown: \(Figure.list(names)). "
+                + "The scenario writes them to \(standIn).")
+    }
+
+    private mutating func countServicesAndKeys(_ observation: ClusterObservation) {
+        func rows(of name: String) -> Int { Int(min(observation.tables.first { $0.name == name }?.rows ?? 0, 1_000_000)) }
+        let (instances, hosts) = (rows(of: Self.serviceTable), max(1, network.hosts))
+        (keyCount, instancesPerHost) = (rows(of: Self.keyTable), min((instances + hosts - 1) / hosts, Self.instanceLimit))
+        if instances > 0 {
+            guesses.append(
+                "The cluster has \(Figure.count(instances, "service instance")). Each host registers \(instancesPerHost) under generated "
+                    + "names, and every change of a service or its health counts as a registration.")
+        }
+        if keyCount > 0 { guesses.append("The cluster has \(Figure.count(keyCount, "key")). The scenario starts without any, and only puts them.") }
     }
 
     private mutating func chooseInitialRows(_ observation: ClusterObservation, stores: Int) {
@@ -153,10 +218,18 @@ struct CapturedLoad {
 
     // MARK: Text
 
+    /// The section that registers the instances that the cluster has.
+    func registrations(at time: Duration) -> String {
+        guard instancesPerHost > 0 else { return "" }
+        let names = (1...instancesPerHost).map { "\"service-\($0)\"" }.joined(separator: ", ")
+        return "\n[[fault]]\nid = \"services\"\nkind = \"register\"\nselect = \"*\"\nservices = [\(names)]\nat = \"\(Quantity.print(time))\"\n"
+    }
+
     /// The `[[workload]]` sections, which always have the observed total rate.
     ///
     /// - Parameter limit: the number of streams that keep their region, and also the number that all hosts share.
     func workloads(limit: Int) -> (text: String, guesses: [String]) {
+        let streams = modelled
         guard streams.count > limit else { return (streams.map(sections).joined(), []) }
         var spread = Array(streams[limit...])
         for index in spread.indices { spread[index].region = nil }
@@ -177,6 +250,7 @@ struct CapturedLoad {
 
     /// A workload has a whole number of rows per transaction, so a mean such as 1.5 takes two.
     private func sections(_ stream: Stream) -> String {
+        guard shapes[stream.table] != nil else { return requests(stream) }
         let mean = min(max(1, stream.rows / stream.transactions), 100_000)
         guard abs(mean.rounded() - mean) > mean / 10 else { return section(stream, rate: stream.transactions, rows: Int(mean.rounded())) }
         let (fewer, share) = (Int(mean), mean - mean.rounded(.down))
@@ -184,11 +258,23 @@ struct CapturedLoad {
             + section(stream, rate: stream.transactions * share, rows: fewer + 1)
     }
 
+    private func origin(of stream: Stream, rate: Double) -> String {
+        let text = rate < 0.1 ? Figure.text(max(rate * 3_600, 0.1)) + "/h" : Figure.text(min(rate, 100_000)) + "/s"
+        return (stream.region.map { "at = \(network.selector($0))\n" } ?? "") + "rate = \"\(text)\"\n"
+    }
+
+    /// A workload of keys or services.
+    private func requests(_ stream: Stream) -> String {
+        let origin = origin(of: stream, rate: stream.transactions)
+        guard stream.table == Self.keyTable else { return "\n[[workload]]\nkind = \"register\"\n\(origin)services = [\"changing\"]\n" }
+        let bytes = Int(min(max(1, (stream.bytes / stream.transactions).rounded()), 524_288))
+        return "\n[[workload]]\nkind = \"kv\"\n\(origin)keys = { dist = \"uniform\", n = \(max(1, keyCount)) }\nrow = \"\(bytes)B\"\n"
+    }
+
     private func section(_ stream: Stream, rate: Double, rows: Int) -> String {
         var text = "\n[[workload]] # \(stream.operation)s\nkind = \"\(stream.operation == .delete ? "delete" : "upsert")\"\n"
         text += "table = \(TOMLText.quote(stream.table))\n"
-        if let region = stream.region { text += "at = \(network.selector(region))\n" }
-        text += "rate = \"\(rate < 0.1 ? Figure.text(max(rate * 3_600, 0.1)) + "/h" : Figure.text(min(rate, 100_000)) + "/s")\"\n"
+        text += origin(of: stream, rate: rate)
         text += "keys = { dist = \"\(stream.operation == .insert ? "new" : "existing")\" }\n"
         if rows > 1 { text += "rows = \(rows)\n" }
         guard stream.operation != .delete, let shape = shapes[stream.table] else { return text }

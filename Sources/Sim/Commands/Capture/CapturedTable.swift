@@ -14,34 +14,34 @@ struct CapturedTable {
     /// Returns nil if no form of the table is valid in a scenario.
     ///
     /// - Parameter hasLargeValues: true if the observed writes had long texts or blobs.
-    init?(_ table: ClusterObservation.Table, isWritten: Bool, hasLargeValues: Bool = false) {
+    /// - Parameter isShared: true if the scenario has a shared schema, which accepts every table of the cluster.
+    init?(_ table: ClusterObservation.Table, isWritten: Bool, hasLargeValues: Bool = false, isShared: Bool = false) {
+        /// Nil unless workloads can write the table.
+        func writable(_ sql: String) -> WorkloadTable? {
+            let probe = try? SchemaProbe([SchemaFile(path: table.name, text: sql)], acceptsSeed: isShared)
+            return probe?.acceptsWorkloads(on: table.name) == true ? probe?.shape(of: table.name)?.keyed : nil
+        }
         sql = Self.script([table.sql] + table.indexes)
         guard isWritten else {
-            if (try? SchemaProbe([SchemaFile(path: table.name, text: sql)])) == nil { return nil }
+            if !isShared, (try? SchemaProbe([SchemaFile(path: table.name, text: sql)])) == nil { return nil }
             return
         }
         let unchecked = Self.disablingChecks(in: table.sql)
         sql = Self.script([unchecked] + table.indexes)
         change = unchecked == table.sql ? nil : .checksDisabled
-        shape = Self.shape(of: table.name, sql)
+        shape = writable(sql)
         // Workloads fill a column of a type such as JSON, STRING or ANY with numbers, which would make the rows too small.
         let bytes = Array(table.sql.utf8)
         let hasJSON = SQLScanner.definitions(of: bytes).contains { definition in
             SQLScanner.words(of: Array(bytes[definition.range])).dropFirst().first?.hasPrefix("JSON") == true
         }
-        if let shape, !(hasJSON || hasLargeValues) || shape.paddedColumns > 0 { return }
+        if let shape, isShared || !(hasJSON || hasLargeValues) || shape.paddedColumns > 0 { return }
 
         guard let plain = Self.plain(table) else { return nil }
-        sql = Self.script([plain] + table.indexes.filter { Self.shape(of: table.name, Self.script([plain, $0])) != nil })
+        sql = Self.script([plain] + table.indexes.filter { writable(Self.script([plain, $0])) != nil })
         change = .simplified
-        shape = Self.shape(of: table.name, sql)
+        shape = writable(sql)
         if shape == nil { return nil }
-    }
-
-    /// Nil unless workloads can write the table.
-    private static func shape(of table: String, _ sql: String) -> WorkloadTable? {
-        guard let probe = try? SchemaProbe([SchemaFile(path: table, text: sql)]), probe.acceptsWorkloads(on: table) else { return nil }
-        return probe.shape(of: table)
     }
 
     private static func script(_ statements: [String]) -> String { statements.map { withoutComments($0) + ";\n" }.joined() }
@@ -86,9 +86,8 @@ struct CapturedTable {
 
     /// The table with only its key and as many stored columns as workloads support, and at least one.
     private static func plain(_ table: ClusterObservation.Table) -> String? {
-        guard let shape = (try? SchemaProbe.examine([SchemaFile(path: table.name, text: table.sql)], [table.name]))?.first else {
-            return nil
-        }
+        let files = [SchemaFile(path: table.name, text: table.sql)]
+        guard let shape = (try? SchemaProbe.examine(SchemaSeed(files)?.plainFiles ?? files, [table.name]))?.first?.keyed else { return nil }
         func definition(_ column: WorkloadTable.Column, asText: Bool = false) -> String {
             "    \(WorkloadTable.quote(column.name)) \(asText ? "TEXT" : "\(column.content)".uppercased())"
         }
@@ -103,6 +102,23 @@ struct CapturedTable {
         }
         lines.append("    PRIMARY KEY (\(shape.keys.map { WorkloadTable.quote($0.name) }.joined(separator: ", ")))")
         return "CREATE TABLE \(WorkloadTable.quote(table.name)) (\n\(lines.joined(separator: ",\n"))\n)"
+    }
+}
+
+extension ClusterObservation.Table {
+    /// Takes the definition that `patina schema show` prints, without PostgreSQL's comments.
+    ///
+    /// - Parameter hasForeignKeys: if false, they are left out.
+    mutating func define(as declared: DeclaredTable, in schema: DeclaredSchema, hasForeignKeys: Bool) {
+        var table = declared
+        let comment = "pg.comment"
+        table.annotations[key: comment] = nil
+        for index in table.columns.indices { table.columns[index].annotations[key: comment] = nil }
+        for index in table.indexes.indices { table.indexes[index].annotations[key: comment] = nil }
+        for index in table.constraints.indices { table.constraints[index].annotations[key: comment] = nil }
+        if !hasForeignKeys { table.constraints.removeAll { $0.foreignKey != nil } }
+        let statements = table.readableStatements(in: schema)
+        (sql, indexes) = (statements[0], Array(statements.dropFirst()))
     }
 }
 

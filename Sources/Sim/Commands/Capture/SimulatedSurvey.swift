@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimEngine
 import PatinaSimScenario
@@ -12,8 +13,8 @@ package struct SimulatedSurvey {
     /// The latest first.
     private var inFlight: [(at: Instant, to: Int, message: SurveyMessage)] = []
 
-    /// Observes a run from the end of its warmup.
-    package static func observe(_ scenario: Scenario, seed: UInt64, window: Duration) throws(ScenarioError) -> ClusterObservation {
+    /// Observes a run from the end of its warmup. `shared` is nil unless the nodes share their schema.
+    package static func observe(_ scenario: Scenario, seed: UInt64, window: Duration) throws(ScenarioError) -> (observation: ClusterObservation, shared: DeclaredSchema?) {
         func failure(_ message: String) -> ScenarioError { ScenarioError(file: scenario.file, line: nil, message: message) }
         let loaded = scenario.duration - scenario.warmup - scenario.drain
         guard window <= loaded else {
@@ -24,13 +25,14 @@ package struct SimulatedSurvey {
         guard let coordinator = run.simulation.hosts.first(where: { $0.process?.store != nil }),
             var observation = run.survey(from: coordinator, window: window)
         else { throw failure("the node that is asked must be up from the end of the warmup to the end of the window") }
-        do throws(StoreError) { try run.addTables(to: &observation, at: coordinator) } catch { throw failure("\(error)") }
+        let shared: DeclaredSchema?
+        do throws(StoreError) { shared = try run.addTables(to: &observation, at: coordinator) } catch { throw failure("\(error)") }
         let settings = coordinator.settings
-        (observation.settings, observation.latestWriteWins) = (settings.protocolSettings, settings.latestWriteWins)
+        observation.settings = settings.protocolSettings
         (observation.sendsSnapshots, observation.reportsHealth) = (settings.machine.copies, settings.machine.reportsHealth)
         (observation.synchronous, observation.idleTimeout) = (settings.machine.synchronous.rawValue, settings.machine.idleTimeout)
         observation.tombstoneRetention = settings.machine.tombstones
-        return observation
+        return (observation, shared)
     }
 
     private init(simulation: Simulation) { self.simulation = simulation }
@@ -122,26 +124,28 @@ package struct SimulatedSurvey {
         }
     }
 
-    private func addTables(to observation: inout ClusterObservation, at host: SimulatedHost) throws(StoreError) {
-        let scenario = simulation.scenario
-        let connection = try Connection.scratch()
-        defer { connection.close() }
-        connection.addBackportedFunctions()
-        try SchemaProbe.create(SchemaSeed(scenario.schema)?.plainFiles ?? scenario.schema, in: connection)
-        let statement = try connection.prepareUncached(ClusterObservation.schemaQuery)
-        var (rows, names): ([[Value]], [String]) = ([], [])
-        while try statement.step() {
-            rows.append([statement.value(0), statement.value(1), statement.value(2)])
-            names.append(statement.text(0))
+    /// Returns the shared schema, if there is one.
+    private func addTables(to observation: inout ClusterObservation, at host: SimulatedHost) throws(StoreError) -> DeclaredSchema? {
+        guard let store = host.process?.store else { throw .closed }
+        let reader = try store.makeReader()
+        defer { reader.close() }
+        func rows(_ sql: String) throws(StoreError) -> [[Value]] {
+            let cursor = try reader.prepare(Statement(sql))
+            var rows: [[Value]] = []
+            while let row = try cursor.next() { rows.append(row) }
+            return rows
         }
-        observation.define(tables: names, from: rows)
-        for (index, table) in observation.tables.enumerated() where !scenario.sqlTables.contains(where: { $0.name == table.name }) {
-            var count: UInt64 = 0
-            if let shape = scenario.tables.firstIndex(where: { $0.name == table.name }) {
-                _ = try? simulation.visitRows(ofTable: shape, at: host) { _ in count += 1 }
-            }
-            observation.tables[index].rows = count
+        observation.define(tables: try store.schemaInForce().tables.map(\.name), from: try rows(ClusterObservation.schemaQuery))
+        for (index, table) in observation.tables.enumerated() {
+            guard case .integer(let count)? = try rows("SELECT count(*) FROM \(WorkloadTable.quote(table.name))").first?.first else { continue }
+            observation.tables[index].rows = UInt64(count)
         }
+        observation.latestWriteWins = host.settings.latestWriteWins
+        guard store.isSchemaShared else { return nil }
+        var schema = try store.declaredSchema()
+        if host.settings.machine.isAgent { schema.omitTables(named: Set(AgentTables.ofConsul.flatMap(\.tableNames))) }
+        observation.useNames(of: schema)
+        return schema
     }
 }
 

@@ -55,18 +55,7 @@ final class SimulatedInstance: @unchecked Sendable {
 
     var checkID: String { "service:\(service)" }
 
-    func definition(_ check: ServiceAction.Check) -> JSONValue {
-        let probe: JSONValue =
-            switch check {
-            case .none: .null
-            case .ttl: .members(("TTL", .string("3s")))
-            case .tcp:
-                .members(
-                    ("TCP", .string("localhost:80")), ("Interval", .string("1s")), ("Timeout", .string("1s")),
-                    ("FailuresBeforeCritical", .integer(2)))
-            }
-        return .members(("Name", .string(service)), ("Port", .integer(80)), ("Check", probe))
-    }
+    func definition(_ check: ServiceAction.Check) -> JSONValue { check.definition(of: service, probing: "localhost:80") }
 
     private func update() {
         let (known, holds) = (clock.now + Self.checkTime, [isRegistered == false, isDrained == true, isFailing])

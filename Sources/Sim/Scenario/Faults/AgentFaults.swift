@@ -12,13 +12,15 @@ package struct CommandAction: FaultAction {
         case tableDrop
     }
 
+    /// Few keys and tokens, so that commands collide.
+    package static let (keyCount, tokenCount) = (12, 2)
+
     package let command: Command
     package let nodes: [Int]
     package let seed: UInt64
 }
 
 extension FaultKind {
-    static let commandsNotLive = "the checks of a live run know only the writes of its workloads, and this is not one of them"
     package static let randomDrop = "random-drop"
 
     /// The fault kinds that need the controllers of an agent.
@@ -40,7 +42,7 @@ extension FaultKind {
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command
     ) -> FaultKind {
-        FaultKind(name, summary, keys: [.select] + keys, lasts: false, notLive: commandsNotLive) { planning in
+        FaultKind(name, summary, keys: [.select] + keys, lasts: false, engines: [.sim, .live]) { planning in
             planning.whole(CommandAction(command: command(planning), nodes: planning.nodes(), seed: planning.random.next()))
         }
     }
@@ -48,7 +50,7 @@ extension FaultKind {
     private static let put = FaultKind(
         "put", "each of the nodes puts keys of the key-value store, each in a transaction of its own",
         keys: [.select, FaultKey("pairs", .statements, .statements(["key=value"]), "the keys and their values")], lasts: false,
-        notLive: commandsNotLive
+        engines: [.sim, .live]
     ) { planning in
         let nodes = planning.nodes()
         return planning.names("pairs").flatMap { pair in
@@ -66,7 +68,7 @@ extension FaultKind {
                 "the retention of `tombstones`, of dropped `tables`, of deleted `keys` or of dead `members`"),
             FaultKey("by", .duration, .duration(.seconds(5)), "how much longer"),
             FaultKey("as", .word(["partition", "crash", "pause"]), .word("partition"), "the fault that keeps them away"),
-        ], lasts: false, notLive: "an agent's retentions are too long for a run"
+        ], lasts: false, engines: [.sim, .live]
     ) { planning in
         let (nodes, scenario) = (planning.nodes(), planning.scenario)
         let retention = Retention(rawValue: planning.word("beyond"))?.length(in: scenario.node) ?? .zero

@@ -22,7 +22,7 @@ extension FaultKind {
                     "they are resumed on the first of these nodes that has received the pause, or else on any other"),
                 FaultKey("tables", .statements, .statements(["items"]), "the names of tables that workloads write"),
                 FaultKey("within", .duration, .duration(.seconds(1)), "writes within this time after the pause begins are not counted"),
-            ], notLive: "the checks of a live run know only the writes of its workloads, and a pause is not one of them"
+            ], engines: [.sim, .live]
         ) { planning in
             planning.whole(
                 TablePauseAction(

@@ -14,21 +14,20 @@ package struct RemovalAction: FaultAction {
 
 extension FaultKind {
     static let author = FaultKey("by", .selector, .selector(.all), "the command runs on the first of these nodes that is running")
-    private static let recordsNotLive = "the checks of a live run know only the writes of its workloads, and a removal is not one of them"
 
     /// The fault kinds that write removal records.
     static let removals: [FaultKind] = [
         FaultKind(
             "remove", "an operator removes the hosts; they keep running, and the checks of the cluster leave them out",
             keys: [.select, author, FaultKey("revoke", .word(["yes", "no"]), .word("yes"), "`no`: the cluster has no mTLS")], lasts: false,
-            notLive: recordsNotLive
+            engines: [.sim, .live]
         ) { planning in
             let manner = RemovalAction.Manner.remove(revokesKeys: planning.word("revoke") == "yes")
             return planning.whole(RemovalAction(manner: manner, nodes: planning.nodes(), authors: planning.nodes("by")))
         },
         FaultKind(
             "force-leave", "an operator has the hosts forgotten if they are down; they may return", keys: [.select, author], lasts: false,
-            notLive: recordsNotLive
+            engines: [.sim, .live]
         ) { planning in
             planning.whole(RemovalAction(manner: .forget, nodes: planning.nodes(), authors: planning.nodes("by")))
         },

@@ -45,27 +45,25 @@ extension FaultKind {
         }
     ]
 
-    private static let migrationsNotLive = "the checks of a live run know only the writes of its workloads, and DDL is not one of them"
-
     /// The fault kinds that change a shared schema.
     static let migrations: [FaultKind] = [
         FaultKind(
             "ddl", "each of the nodes runs these statements as one transaction, in a shared schema",
             keys: [.select, FaultKey("sql", .statements, nil, "DDL and writes, as a list of strings")], lasts: false,
-            notLive: migrationsNotLive
+            engines: [.sim, .live]
         ) { planning in
             guard case .statements(let texts)? = planning.fault.values["sql"] else { return [] }
             return planning.whole(MigrationAction(nodes: planning.nodes(), source: .statements(texts)))
         },
         FaultKind(
             "random-ddl", "each of the nodes runs one random transaction of DDL, writes or both, in a shared schema", keys: [.select],
-            lasts: false, notLive: migrationsNotLive
+            lasts: false, engines: [.sim, .live]
         ) { planning in
             planning.whole(MigrationAction(nodes: planning.nodes(), source: .random(seed: planning.random.next())))
         },
         FaultKind(
             "random-migration", "each of the nodes inserts a row, migrates a table with its rows, or reverts the drop of a column",
-            keys: [.select], lasts: false, notLive: migrationsNotLive
+            keys: [.select], lasts: false, engines: [.sim, .live]
         ) { planning in
             planning.whole(MigrationAction(nodes: planning.nodes(), source: .recipe(seed: planning.random.next())))
         },

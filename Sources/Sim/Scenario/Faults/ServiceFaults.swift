@@ -1,3 +1,4 @@
+import PatinaJSON
 import PatinaProtocol
 import PatinaStore
 
@@ -19,6 +20,22 @@ package struct ServiceAction: FaultAction {
     package let change: Change
     package let nodes: [Int]
     package let services: [String]
+}
+
+extension ServiceAction.Check {
+    /// The definition of an instance with this check, in Consul's format.
+    package func definition(of service: String, probing backend: String) -> JSONValue {
+        let probe: JSONValue =
+            switch self {
+            case .none: .null
+            case .ttl: .members(("TTL", .string("3s")))
+            case .tcp:
+                .members(
+                    ("TCP", .string(backend)), ("Interval", .string("1s")), ("Timeout", .string("1s")),
+                    ("FailuresBeforeCritical", .integer(2)))
+            }
+        return .members(("Name", .string(service)), ("Port", .integer(80)), ("Check", probe))
+    }
 }
 
 extension FaultKind {
@@ -47,7 +64,7 @@ extension FaultKind {
         _ change: @escaping @Sendable (inout FaultPlanning) -> ServiceAction.Change
     ) -> FaultKind {
         let services = FaultKey("services", .statements, .statements(["web"]), "the names of the services")
-        return FaultKind(name, summary, keys: [.select, services] + keys, lasts: lasts, notLive: commandsNotLive) { planning in
+        return FaultKind(name, summary, keys: [.select, services] + keys, lasts: lasts, engines: [.sim, .live]) { planning in
             let (change, nodes) = (change(&planning), planning.nodes())
             return planning.whole(ServiceAction(change: change, nodes: nodes, services: planning.names("services")))
         }

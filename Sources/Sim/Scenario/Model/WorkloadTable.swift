@@ -7,6 +7,8 @@ public struct WorkloadTable: Hashable, Sendable {
         package var content: Content
         /// The position in the primary key, from 1; 0 for other columns.
         package var keyPosition: Int
+
+        package static let rowid = Column(name: "rowid", content: .integer, keyPosition: 1)
     }
 
     /// What a column is filled with, by its declared type.
@@ -20,6 +22,12 @@ public struct WorkloadTable: Hashable, Sendable {
     package var keys: [Column]
     /// The others, in the order of their declaration.
     package var values: [Column]
+
+    /// Workloads address the rows of a table without a primary key by its hidden one.
+    package var keyed: WorkloadTable {
+        guard keys.isEmpty, !values.contains(where: { $0.name.lowercased() == Column.rowid.name }) else { return self }
+        return WorkloadTable(name: name, keys: [.rowid], values: values)
+    }
 
     /// The rules of SQLite's type affinity, coarsely.
     package static func content(ofType type: String) -> Content {

@@ -234,7 +234,7 @@ package struct ScenarioReader {
         } catch {
             throw top.error("schema", "the schema is refused: \(error)")
         }
-        guard let shape = probe.shape(of: table) else {
+        guard let shape = probe.shape(of: table)?.keyed else {
             throw source.error(
                 at: path + [.key("table")], "the schema has no table \"\(table)\"",
                 unknown: table, among: probe.tables)

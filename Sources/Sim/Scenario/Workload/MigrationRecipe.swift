@@ -25,9 +25,16 @@ package enum MigrationRecipe: Sendable {
 
     /// - Parameter wall: milliseconds since 1970.
     package init(for store: Store, wall: Int64, random: inout Random) throws(StoreError) {
+        try self.init(in: store.declaredSchema(), wall: wall, random: &random) { () throws(StoreError) in try store.schemaHistory().entries }
+    }
+
+    /// - Parameter changes: reads the history, in which a revert finds its drop.
+    package init(
+        in schema: DeclaredSchema, wall: Int64, random: inout Random, changes: () throws(StoreError) -> [SchemaHistoryEntry]
+    ) throws(StoreError) {
         let isReverted = random.below(2) == 0
         let name = isReverted ? Self.revertedTable : Self.replacedTable
-        guard let table = try store.declaredSchema().table(named: name) else {
+        guard let table = schema.table(named: name) else {
             self = .create(name)
             return
         }
@@ -39,7 +46,7 @@ package enum MigrationRecipe: Sendable {
         case (false, 25..<31, _): self = .readNewColumn(table)
         case (true, ..<20, let column?) where table.replicatedColumns.count > 1: self = .dropColumn(table, column)
         case (true, 20..<55, _):
-            let history = try store.schemaHistory().entries.filter { $0.table == table.id }
+            let history = try changes().filter { $0.table == table.id }
             let drop = history.last { entry in
                 entry.statement.hasSuffix(Self.revertibleSuffix) && !entry.statement.hasPrefix("--")
                     && entry.milliseconds < wall - Self.revertDelay

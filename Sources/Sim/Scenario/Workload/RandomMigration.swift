@@ -9,6 +9,14 @@ package struct RandomMigration {
         package var marked: MarkedRow?
 
         package init(statements: [String], marked: MarkedRow? = nil) { (self.statements, self.marked) = (statements, marked) }
+
+        /// A step of `random-drop`, which keeps at most three tables.
+        package init(creatingOrDropping tables: [DeclaredTable], mark: Int, random: inout Random) {
+            self.init(statements: ["CREATE TABLE dropped_\(mark) (k INTEGER PRIMARY KEY, v TEXT)"])
+            guard let table = random.element(of: tables), tables.count >= 3 || random.below(3) > 0 else { return }
+            let row = MarkedRow(mark, in: table)
+            self = random.below(2) == 0 ? Step(statements: [row.insert], marked: row) : Step(statements: ["DROP TABLE \(table.name)"])
+        }
     }
 
     private static let tableNames = ["r0", "r1", "r2"]

@@ -72,14 +72,14 @@ extension SchemaProbe {
     /// Whether workloads can write a table: it has a suitable number of columns, and its constraints, generated columns and indexes accept
     /// a sample of generated rows.
     package func acceptsWorkloads(on table: String) -> Bool {
-        guard let shape = shape(of: table), (1...WorkloadTable.valueColumnsMaximum).contains(shape.values.count), !shape.keys.isEmpty,
+        guard let shape = shape(of: table)?.keyed, (1...WorkloadTable.valueColumnsMaximum).contains(shape.values.count), !shape.keys.isEmpty,
             let connection = try? Connection.scratch()
         else { return false }
         defer { connection.close() }
         connection.addBackportedFunctions()
         let writer = TableWriter(table: 0, shape: shape, rowBytes: 64)
         do throws(StoreError) {
-            try Self.create(schema, in: connection)
+            try Self.create(SchemaSeed(schema)?.plainFiles ?? schema, in: connection)
             // A partial index or a generated column may reject only some numbers.
             for number in Array(UInt64(1)...128) + [1_000, 100_000, 10_000_000] {
                 let (statement, _) = writer.upsert(number - 1, number: number)

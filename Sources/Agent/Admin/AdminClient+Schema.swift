@@ -1,12 +1,11 @@
-import PatinaAgent
 import PatinaJSON
 import PatinaStore
 
 extension AdminClient {
     /// The agent's own tables, without the built-in ones.
-    func schema() async throws -> (tables: DeclaredSchema, isShared: Bool) {
+    package func schema() async throws(Failure) -> (tables: DeclaredSchema, isShared: Bool) {
         let shown = try await SchemaRequest.show.send(to: self)
-        let statements = (shown["tables"]?.array ?? []).flatMap { $0["annotated_statements"]?.array ?? [] }.compactMap(\.string)
+        let statements = (shown["tables"]?.array ?? []).flatMap { ($0["annotated_statements"] ?? $0["statements"])?.array ?? [] }.compactMap(\.string)
         return (DeclaredSchema(describing: statements), shown["shared"] == .boolean(true))
     }
 }

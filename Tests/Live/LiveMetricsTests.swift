@@ -1,5 +1,5 @@
 // Goal: the documentation lists the numbers that only live runs have, in the words of the code.
-// Method: the tables between marks in docs/guides/live-runs.md are compared with what the code declares.
+// Method: the tables between marks in docs/reference/live-accuracy.md are compared with what the code declares.
 
 import Foundation
 import PatinaSim
@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct LiveMetricsTests {
     private func table(_ name: String) throws -> String {
-        let document = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../docs/guides/live-runs.md")
+        let document = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../docs/reference/live-accuracy.md")
         let text = try String(contentsOf: document, encoding: .utf8)
         let begin = try #require(text.firstRange(of: "<!-- \(name) -->\n"))
         let end = try #require(text.firstRange(of: "<!-- end of \(name) -->"))

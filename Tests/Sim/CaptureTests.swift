@@ -54,7 +54,7 @@ import Testing
     func survey() throws {
         let scenario = try Scenario.parse(Self.source, file: "source.toml")
         #expect(try Scenario.parse(scenario.canonical, file: "canonical.toml").hash == scenario.hash)
-        let observed = try SimulatedSurvey.observe(scenario, seed: 1, window: .seconds(4))
+        let observed = try SimulatedSurvey.observe(scenario, seed: 1, window: .seconds(4)).observation
         let observation = try ClusterObservation(bytes: observed.bytes)
         let network = CapturedNetwork(observation)
         #expect(network.links.map { Figure.text($0.median) } == ["2", "40", "2", "100", "70.5", "2"])

@@ -1,6 +1,6 @@
 """Runs the commands of the README and of the getting-started pages as written, in an empty folder outside the checkout.
 
-first_steps.py runs first-cluster.md, which needs several hosts.
+first_steps.py runs first-cluster.md, which needs several hosts, and acceptance.py runs tutorial.md.
 """
 
 import contextlib
@@ -129,7 +129,7 @@ def test_first_simulation(workspace: Workspace) -> None:
 def test_all_pages_are_run(workspace: Workspace) -> None:
     """Every getting-started page that has commands is run by a test."""
     pages = sorted(page.name for page in (workspace.root / PAGES).glob("*.md") if "```sh" in page.read_text())
-    check_equal(pages, ["first-cluster.md", "first-simulation.md", "quickstart.md"], "pages with commands")
+    check_equal(pages, ["first-cluster.md", "first-simulation.md", "quickstart.md", "tutorial.md"], "pages with commands")
 
 
 test_readme.seconds = test_first_simulation.seconds = SECONDS

@@ -171,7 +171,7 @@ final class CommandDriver: Sendable {
         }
     }
 
-    /// A node can end only the pauses that it has received, so this retries until some node lists the table as paused.
+    /// A node can end only the pauses that it has received, so this retries until some node has ended one.
     private func resume(_ table: String, preferring nodes: [Int]) async throws {
         guard let active = pauses.withLock({ $0[table] }) else { throw LiveError("the table \(table) could not be paused") }
         pauses.withLock { $0[table] = active > 1 ? active - 1 : nil }
@@ -180,7 +180,7 @@ final class CommandDriver: Sendable {
             let members = await fleet.members
             for node in nodes.filter(members.contains) + members.filter({ !nodes.contains($0) }) {
                 let documents = try? await admin(node).send(.table(.resume(table, wait: 0)))
-                if documents?.first?["changed"] == .boolean(true) { isResumed = true }
+                if documents?.first?["version"]?.integer != nil { isResumed = true }
             }
             if !isResumed { try await Task.sleep(for: Bounds.retryPause) }
         }

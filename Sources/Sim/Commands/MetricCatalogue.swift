@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 
 /// Generates the output of `patina sim metrics`. Tests compare the tables in `docs/reference/simulation-metrics.md` and
-/// `docs/guides/live-runs.md` with it.
+/// `docs/reference/live-accuracy.md` with it.
 extension Catalogue {
     /// A Markdown table of the metrics that a check can refer to, in report order.
     public static var metrics: String { table(of: ReportMetrics.all) }

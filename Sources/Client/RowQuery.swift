@@ -32,8 +32,17 @@ public struct RowQuery: AsyncSequence, Sendable {
 
     /// All rows and the column names, which are present even if there are no rows.
     public func table() async throws(AgentClientError) -> (columns: [String], rows: [ResultRow]) {
+        do throws(CodedError) { return try await table(limit: .max) } catch { throw error.underlying }
+    }
+
+    /// The column names and the first rows, with errors that include the agent's code.
+    package func table(limit: Int) async throws(CodedError) -> (columns: [String], rows: [ResultRow]) {
         var (iterator, rows) = (makeAsyncIterator(), [ResultRow]())
-        while let row = try await iterator.next(isolation: nil) { rows.append(row) }
+        do throws(AgentClientError) {
+            while rows.count < limit, let row = try await iterator.next(isolation: nil) { rows.append(row) }
+        } catch {
+            throw CodedError(error, code: iterator.errorCode)
+        }
         return (iterator.reader.columns ?? [], rows)
     }
 

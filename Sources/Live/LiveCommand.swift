@@ -105,12 +105,14 @@ extension LiveRun.Evidence {
             guard process.ended != nil, case .file(let path) = process.log else { return false }
             return !Files.exists(path)
         }
+        evidence.commands = commands
         for entry in workload.entries {
             switch entry.outcome {
             case .acknowledged(let actor?, let version?, let rows):
                 evidence.acknowledged.append(
                     LiveEvidence.Acknowledged(node: entry.transaction.node, actor: actor, version: version, rows: rows))
             case .acknowledged: evidence.unchanged += 1
+            case .committed(let time): evidence.commands.writes.append(LiveEvidence.Request(node: entry.transaction.node, time: time))
             case .refused: evidence.refused += 1
             case .unknown:
                 evidence.uncertain += entry.transaction.rows
@@ -119,8 +121,6 @@ extension LiveRun.Evidence {
             }
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
-        evidence.missingTables = tables.flatMap { $0?.missing ?? [] }
-        evidence.commands = commands
         evidence.verification = verification
         evidence.rules = rules
         evidence.tally = workload.tally

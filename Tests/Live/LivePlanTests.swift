@@ -79,7 +79,7 @@ import Testing
         let scenario = try Self.scenario(lines.joined(separator: "\n"))
         if kind.engines.contains(.live) {
             let plan = try LivePlan(scenario, seed: 1)
-            #expect(!plan.processes.isEmpty || plan.network.count > 0)
+            #expect(!plan.processes.isEmpty || !plan.commands.isEmpty || plan.network.count > 0)
         } else {
             let error = #expect(throws: LiveError.self) { try LivePlan(scenario, seed: 1) }
             #expect(error?.description.contains("cannot inject \(name)") == true)

@@ -96,6 +96,37 @@ import Testing
         #expect(abs(rate - 400) < 4)
     }
 
+    @Test("capture: writes to an unknown table are reported, and the scenario keeps their rate")
+    func unassigned() throws {
+        var observation = Self.observation(hosts: 2, regions: 1)
+        observation.writes.streams[WriteProfile.Stream(table: "gone", region: 1, operation: .delete)] = WriteProfile.Totals(
+            transactions: 200_000, rows: 200)
+        let captured = CapturedCluster(observation, name: "cluster")
+        #expect(captured.guesses.contains { $0.hasPrefix("20 transactions a second") && $0.contains("\"gone\"") })
+        #expect(try Scenario.parse(captured.scenario, file: "cluster.toml").workloads.map(\.interval) == [.milliseconds(50)])
+    }
+
+    @Test("capture: a table that a migration has created and renamed keeps its writes, also without a key and in a large cluster")
+    func migrated() throws {
+        let source = """
+            format = 1
+            name = "source"
+            about = "A cluster with a shared schema."
+            run = { duration = "8s", warmup = "3s", drain = "3s" }
+            topology.nodes = 2
+            fault = [{ kind = "ddl", select = "node:0", at = "2s", sql = ["CREATE TABLE a (v TEXT NOT NULL)", "ALTER TABLE a RENAME TO b"] }]
+            workload = [{ kind = "sql", rate = "10/s", sql = "INSERT INTO b VALUES ('x')" }]
+            check = [{ always = "no-acked-write-lost" }]
+            """
+        let found = try SimulatedSurvey.observe(try Scenario.parse(source, file: "source.toml"), seed: 1, window: .seconds(2))
+        var large = Self.observation(hosts: 101, regions: 1)
+        (large.tables, large.writes) = (found.observation.tables, found.observation.writes)
+        for observation in [found.observation, large] {
+            let scenario = try Scenario.parse(CapturedCluster(observation, name: "c", shared: found.shared).scenario, file: "c.toml")
+            #expect(scenario.workloads.map(\.table) == ["b"] && scenario.sharesSchema == (observation.hosts.count == 2))
+        }
+    }
+
     @Test("capture: one idle host without tables, beside a dead one, gives a scenario that passes")
     func idle() throws {
         var observation = Self.observation(hosts: 2, regions: 2)

@@ -98,7 +98,8 @@ def capture(tutorial: Tutorial) -> None:
 def propagation(folder: pathlib.Path, share: float) -> float:
     """A quantile of the pooled runs or windows of a folder, in milliseconds."""
     documents = [json.loads(path.read_text()) for path in folder.glob("*/metrics.json")]
-    samples = sorted(bound for each in documents for bound, count in each["distributions"]["propagation"] for _ in range(count))
+    buckets = [bucket for each in documents for bucket in each["distributions"]["propagation"]["buckets"]]
+    samples = sorted(bound for bound, count in buckets for _ in range(count))
     return samples[int(len(samples) * share)] / 1000
 
 

@@ -3,12 +3,14 @@
 import json
 import os
 import pathlib
+import re
 import subprocess
 import threading
+import time
 import tomllib
 from typing import Any
 
-from support import Agent, Workspace, check, check_equal, cpu_bound, run, timed, wait_until
+from support import Agent, Workspace, check, check_equal, cpu_bound, free_ports, run, timed, wait_until
 
 # Valid tables to which generated rows cannot simply be written.
 AWKWARD = """
@@ -208,6 +210,47 @@ def test_awkward_cluster(workspace: Workspace) -> None:
     again = json.loads(first.cli("sim", "capture", "--simulated", out, "--out", out, "--window", "1s", "--json").stdout)
     check_equal((again["scenario_written"], again["windows"], out.read_text()), (False, 2, text + fault), "an edited scenario")
     check("from 1s to 1h" in first.cli("sim", "capture", "--window", "0s", expect=2).stderr, "the error names the range")
+
+
+def test_shared_schema(workspace: Workspace) -> None:
+    """Tables that DDL has made or renamed, with PostgreSQL's types and constraints or without a key, keep their writes."""
+    configuration, out = workspace.directory / "host/config.toml", workspace.directory / "cluster.toml"
+    gossip, api, port = free_ports(3)
+
+    def patina(*arguments: object, expect: int | None = 0) -> subprocess.CompletedProcess[str]:
+        return run([workspace.patina, *arguments, "--config", configuration], timeout=200, expect=expect)
+
+    def psql(*statements: str) -> None:
+        run(["psql", f"postgresql://127.0.0.1:{port}/patina", "-v", "ON_ERROR_STOP=1", *(f"--command={each}" for each in statements)])
+
+    patina("init", "cluster", f"127.0.0.1:{gossip}", "--shared-schema", "--api-addr", f"127.0.0.1:{api}", "--pg-addr", f"127.0.0.1:{port}")
+    workspace.spawn([workspace.patina, "agent", "--config", configuration], env={**os.environ, "DB__CONSTRAINTS": "local"},
+                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    wait_until(lambda: patina("exec", "CREATE TABLE log (line TEXT)", expect=None).returncode == 0, 60, "the agent accepts DDL", pause=0.2)
+    psql("CREATE TYPE mood AS ENUM ('good', 'bad')",
+         "CREATE TABLE people (id serial PRIMARY KEY, mail varchar(9) UNIQUE, mood mood, data jsonb, price numeric(4, 2) CHECK (price < 5))",
+         "CREATE INDEX ON people (lower(mail))", "ALTER TABLE people RENAME TO users", f"COMMENT ON TABLE users IS '{SECRET}'",
+         "CREATE TABLE people (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), owner integer NOT NULL REFERENCES users)",
+         "CREATE TABLE links (a integer, b integer, PRIMARY KEY (a, b))", "INSERT INTO links VALUES (1, 2)",
+         "CREATE VIEW mails AS SELECT mail FROM users")
+    command = [workspace.patina, "sim", "capture", "--config", configuration, "--out", out, "--window", "5s", "--duration", "20s", "--json"]
+    capture, number = workspace.spawn(command, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL), 0
+    while capture.poll() is None:
+        number += 1
+        psql("INSERT INTO users (mood) VALUES ('good')", "INSERT INTO people (owner) SELECT min(id) FROM users",
+             "INSERT INTO log VALUES ('a')", "UPDATE log SET line = 'b'", "DELETE FROM log", f"COMMENT ON TABLE log IS '{number}'")
+        patina("service", "register", "web", "--port", number)
+        patina("kv", "put", SECRET, number)
+        time.sleep(0.3)
+    facts = json.loads(capture.communicate()[0])
+    scenario = tomllib.loads(out.read_text())
+    written = {each.get("table", each["kind"]) for each in scenario["workload"]}
+    check_equal(written, {"users", "people", "log", "kv", "register", "unassigned_writes"}, "what the workloads write")
+    check(all(each["table"].startswith("__patina") for each in facts["unassigned_writes"]), f"unassigned: {facts['unassigned_writes']}")
+    text = out.read_text() + (pathlib.Path(facts["schema"]).read_text() if facts["schema"] else "")
+    check(SECRET not in text and all(word in text for word in ("gen_random_uuid()", "UNIQUE (mail)", "mails")), f"the schema:\n{text}")
+    printed = run([workspace.patina, "sim", "run", out, "--set", "topology.nodes=2"], timeout=300).stdout
+    check(re.search(r"hosts +1 +2 +2 times", printed) and "refused" not in printed, f"the what-if printed\n{printed}")
 
 
 def test_edited_schema_file(workspace: Workspace) -> None:

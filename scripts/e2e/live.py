@@ -426,7 +426,7 @@ test_sixteen_agents.seconds = 300
 
 @nightly
 def test_verdicts(workspace):
-    """A check that fails exits 1; a machine that is too slow for the bound exits 2, whatever the checks say."""
+    """A check that fails exits 1; a machine that is too slow for the bound exits 2 if only a latency check fails."""
     short = SCENARIO.replace('duration = "14s"', 'duration = "6s"').replace('drain = "5s"', 'drain = "1s"').split("[[fault]]")[0]
     impossible = write(workspace, short + '[[check]]\nmetric = "propagation.p50_ms"\nat_most = 1\n')
     done = live(workspace, impossible, *WIDE, expect=None)

@@ -17,6 +17,7 @@ actor PostgresClient {
 
     private let descriptor: CInt
     private var input: ArraySlice<UInt8> = []
+    private var isReady = false
 
     nonisolated var unownedExecutor: UnownedSerialExecutor { EventLoop.shared.asUnownedSerialExecutor() }
 
@@ -34,13 +35,13 @@ actor PostgresClient {
         }
     }
 
-    /// False if the agent has ended the idle session.
-    var isOpen: Bool {
+    /// False during a query or a transaction, and once the agent has ended the session.
+    var isIdle: Bool {
         var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        return poll(&wanted, 1, 0) == 0
+        return isReady && poll(&wanted, 1, 0) == 0
     }
 
-    /// Several statements form one transaction. The session is usable afterwards unless the outcome is `unknown`.
+    /// Several statements form one transaction.
     @discardableResult
     func run(_ sql: String, until deadline: Instant) async throws(RequestError) -> Reply {
         try await exchange([UInt8(ascii: "Q")] + Self.framed(Array(sql.utf8) + [0]), until: deadline)
@@ -49,6 +50,7 @@ actor PostgresClient {
     private static func framed(_ body: [UInt8]) -> [UInt8] { withUnsafeBytes(of: UInt32(body.count + 4).bigEndian, Array.init) + body }
 
     private func exchange(_ request: [UInt8], until deadline: Instant) async throws(RequestError) -> Reply {
+        isReady = false
         try await send(request, until: deadline)
         var (reply, types) = (Reply(), [UInt32]())
         var failure: SQLFailure?
@@ -69,6 +71,7 @@ actor PostgresClient {
                 if ["INSERT", "UPDATE", "DELETE", "MERGE"].contains(words.first), words.last != "0" { reply.hasWritten = true }
             case "E": failure = fields.failure()
             case "Z":
+                isReady = fields.number(1) == UInt8(ascii: "I")
                 if let failure { throw .rejected(failure) }
                 return reply
             default: break

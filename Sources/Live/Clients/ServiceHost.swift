@@ -55,6 +55,15 @@ actor ServiceHost {
         }
     }
 
+    func perform(_ operation: AgentRequest.Operation) async throws {
+        switch operation {
+        case .put(let key, let value): try await agent.write(value, to: key)
+        case .delete(let key): try await agent.write(nil, to: key)
+        case .register(let service, let check): try await register(service, with: check)
+        case .deregister(let service): try await deregister(service)
+        }
+    }
+
     private func instance(_ name: String) throws -> Instance {
         if let known = instances[name] { return known }
         let instance = Instance(try ServiceBackend(on: addresses.backends(node)))

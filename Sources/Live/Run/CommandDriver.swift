@@ -51,7 +51,7 @@ final class CommandDriver: Sendable {
             record.withLock { $0.failures[step.firing] = nil }
         } catch {
             // A firing has had an effect once any of its requests has succeeded.
-            record.withLock { if $0.failures[step.firing] != nil, !Task.isCancelled { $0.failures[step.firing] = "\(error)" } }
+            record.withLock { if $0.failures[step.firing] != nil, !(error is CancellationError) { $0.failures[step.firing] = "\(error)" } }
         }
     }
 
@@ -82,11 +82,23 @@ final class CommandDriver: Sendable {
     private func admin(_ node: Int) -> AdminClient { AdminClient(path: files.adminSocket(node)) }
 
     private func transact(_ statements: [String], at node: Int) async throws {
-        var client = AgentClient(address: addresses.bound(node))
-        client.timeout = Bounds.answer
-        var options = ExecuteOptions()
-        options.retries = 0
-        _ = try await client.execute(statements.map { Statement($0) }, options: options)
+        let client = SQLClient(node: node, addresses: addresses, dialect: .sqlite)
+        _ = try await client.execute(statements.map { Statement($0) }, timeout: Bounds.answer)
+    }
+
+    /// Retries after a conflict, as a migration tool must on the PostgreSQL port. Over HTTP, the agent does that itself.
+    private func transact(postgres statements: [String], at node: Int) async throws {
+        let (client, deadline) = (SQLClient(node: node, addresses: addresses, dialect: .postgres), Monotonic.now + Bounds.answer)
+        while true {
+            do {
+                _ = try await client.run(statements.joined(separator: "\n;"), timeout: Bounds.answer)
+                return
+            } catch {
+                guard case .rejected(let failure) = error, failure.kind == .temporary, Monotonic.now < deadline,
+                    (try? await Task.sleep(for: Bounds.retryPause)) != nil
+                else { throw error }
+            }
+        }
     }
 
     // MARK: Clients
@@ -94,6 +106,7 @@ final class CommandDriver: Sendable {
     /// - Parameter mark: a number that no other request has.
     private func migrate(_ action: MigrationAction, at node: Int, mark: Int) async throws {
         switch action.source {
+        case .statements(let statements) where plan.scenario.dialect == .postgres: try await transact(postgres: statements, at: node)
         case .statements(let statements): try await transact(statements, at: node)
         case .random(let seed):
             let tables = try await admin(node).schema().tables.tables.filter { !MigrationRecipe.owns($0) }
@@ -118,9 +131,9 @@ final class CommandDriver: Sendable {
             try await consul.write(random.below(2) == 0 ? Array("value-\(mark)".utf8) : nil, to: key)
         case .serialInsert(let width):
             let table = AgentTables.serial(width).name
-            let session = try await PostgresClient(to: addresses.postgres(node), timeout: Bounds.answer)
-            try await session.run(Statement("CREATE TABLE IF NOT EXISTS \(table) (id serial\(width.rawValue / 8) PRIMARY KEY, writer text)"))
-            try await session.run(Statement("INSERT INTO \(table) (writer) VALUES ('\(mark)')"))
+            let columns = "id serial\(width.rawValue / 8) PRIMARY KEY, writer text"
+            try await transact(postgres: ["CREATE TABLE IF NOT EXISTS \(table) (\(columns))"], at: node)
+            try await transact(postgres: ["INSERT INTO \(table) (writer) VALUES ('\(mark)')"], at: node)
         case .tokenChange:
             let name = "token-\(random.below(CommandAction.tokenCount))"
             var request = ClusterTokenRequest(random.below(3) == 0 ? .revoke(name) : .rotate(name))

@@ -85,8 +85,9 @@ struct LiveRun: Sendable {
         let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
         defer { for application in applications { application.cancel() } }
         let commands = CommandDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, services: services)
-        let workload = WorkloadDriver(scenario: plan.scenario, addresses: relay.plan, clocks: clocks)
-        let rules = SQLCheckDriver(plan: plan, fleet: fleet, addresses: relay.plan)
+        let clients = (0..<plan.nodes).map { SQLClient(node: $0, addresses: relay.plan, dialect: plan.scenario.dialect) }
+        let workload = WorkloadDriver(scenario: plan.scenario, clients: clients, services: services, clocks: clocks)
+        let rules = SQLCheckDriver(plan: plan, fleet: fleet, clients: clients)
         let driver = FaultDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, clocks: clocks)
         let lateness = try await withThrowingTaskGroup(of: Duration?.self) { group in
             group.addTask { try await driver.run(zero: zero) }

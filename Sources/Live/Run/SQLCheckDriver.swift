@@ -1,9 +1,8 @@
-import PatinaClient
 import PatinaProtocol
 import PatinaSim
 import Synchronization
 
-/// Runs the queries of the scenario's SQL checks on the agents of a live run, over HTTP.
+/// Runs the queries of the scenario's SQL checks on the agents of a live run.
 final class SQLCheckDriver: Sendable {
     enum Bounds {
         /// The interval between two rounds of queries.
@@ -14,14 +13,14 @@ final class SQLCheckDriver: Sendable {
     }
 
     private let fleet: AgentFleet
-    private let addresses: LoopbackPlan
+    private let clients: [SQLClient]
     /// Recognises errors that are caused by a schema rollout in progress.
     private let tally: SQLWorkloadTally
     private let state: Mutex<SQLCheckTracker>
 
-    init(plan: LivePlan, fleet: AgentFleet, addresses: LoopbackPlan) {
+    init(plan: LivePlan, fleet: AgentFleet, clients: [SQLClient]) {
         self.fleet = fleet
-        self.addresses = addresses
+        self.clients = clients
         tally = SQLWorkloadTally(plan.scenario)
         state = Mutex(SQLCheckTracker(scenario: plan.scenario, faults: plan.faults))
     }
@@ -59,31 +58,11 @@ final class SQLCheckDriver: Sendable {
     }
 
     private func reply(to question: Statement, of node: Int, isEnd: Bool) async -> SQLCheckTracker.Reply {
-        var client = AgentClient(address: addresses.bound(node))
-        client.timeout = isEnd ? Bounds.lastAnswer : Bounds.answer
-        client.retries = 0
-        do throws(AgentClientError) {
-            return .rows(try await QueryAnswer(to: question, from: client))
+        do throws(RequestError) {
+            return .rows(try await clients[node].query(question, timeout: isEnd ? Bounds.lastAnswer : Bounds.answer))
         } catch {
-            guard let reason = error.rejection, !tally.isOfOtherSchema(reason) else { return .silence }
-            return .failure(reason)
+            guard case .rejected(let failure) = error else { return .unable("\(error)") }
+            return tally.reply(to: failure)
         }
-    }
-}
-
-extension QueryAnswer {
-    init(to query: Statement, from client: AgentClient) async throws(AgentClientError) {
-        // The result may be unbounded.
-        let sql = "SELECT * FROM (\(query.sql)) LIMIT \(Self.rowsMaximum + 1)"
-        let (columns, rows) = try await client.query(sql, query.parameters).table()
-        self.init(columns: columns)
-        for row in rows { append(row.values) }
-    }
-}
-
-extension AgentClientError {
-    /// The agent's reason for rejecting a statement. Nil if the agent or the connection failed instead.
-    var rejection: String? {
-        if case .refused(_, _, let reason) = self, !isTemporary { reason } else { nil }
     }
 }

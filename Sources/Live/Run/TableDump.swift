@@ -8,8 +8,6 @@ import PatinaStore
 struct TableDump: Sendable {
     /// The rows of `Scenario.tables` come first, with the key columns before the others. The rest serves only to compare the agents.
     var tables: [[[Value]]] = []
-    /// The indices of those of `Scenario.tables` that a migration has dropped or renamed.
-    var missing: [Int] = []
     /// Why the tables could not be read; nil on success.
     var failure: String?
 
@@ -40,14 +38,12 @@ struct TableDump: Sendable {
             let sql = "SELECT \(terms.joined(separator: ", ")) FROM \(WorkloadTable.quote(table)) ORDER BY \(order)"
             return try await client.query(sql).all().map(\.values)
         }
-        for (index, table) in plan.scenario.tables.enumerated() {
-            let present = try await columns(of: table.name)
-            let isGone = present.isEmpty || !table.keys.allSatisfy { present.contains($0.name) || $0 == .rowid }
-            guard !isGone || !plan.sharesSchema else {
-                missing.append(index)
+        for table in plan.scenario.tables {
+            guard !plan.scenario.migratedTables.contains(table.name) else {
                 tables.append([])
                 continue
             }
+            let present = try await columns(of: table.name)
             let values = table.values.map { present.contains($0.name) ? WorkloadTable.quote($0.name) : "NULL" }
             tables.append(try await rows(table.keys.map { WorkloadTable.quote($0.name) } + values, of: table.name))
         }

@@ -3,7 +3,7 @@ import PatinaProtocol
 import PatinaSim
 import Synchronization
 
-/// An open-loop load generator: it sends each planned transaction over HTTP when it is due, without waiting for earlier responses.
+/// An open-loop load generator: it sends each planned transaction when it is due, without waiting for earlier responses.
 final class WorkloadDriver: Sendable {
     enum Bounds {
         /// The maximum number of transactions in flight.
@@ -18,6 +18,8 @@ final class WorkloadDriver: Sendable {
     enum Outcome: Sendable {
         /// The agent committed it as this version, which is nil if nothing changed. `rows` are the changed rows.
         case acknowledged(actor: ActorID?, version: UInt64?, rows: [RowWrite])
+        /// The agent committed it during this time, through a front end that names no version.
+        case committed(ClosedRange<Instant>)
         /// The transaction was refused before it began.
         case refused
         /// The connection broke before the response, so it may or may not be committed.
@@ -39,12 +41,14 @@ final class WorkloadDriver: Sendable {
         var tally: SQLWorkloadTally
     }
 
-    private let addresses: LoopbackPlan
+    private let clients: [SQLClient]
+    private let services: [ServiceHost]
     private let clocks: AgentClocks
     private let result: Mutex<Result>
 
-    init(scenario: Scenario, addresses: LoopbackPlan, clocks: AgentClocks) {
-        self.addresses = addresses
+    init(scenario: Scenario, clients: [SQLClient], services: [ServiceHost], clocks: AgentClocks) {
+        self.clients = clients
+        self.services = services
         self.clocks = clocks
         result = Mutex(Result(tally: SQLWorkloadTally(scenario)))
     }
@@ -75,48 +79,85 @@ final class WorkloadDriver: Sendable {
     }
 
     private func send(_ transaction: PlannedTransaction, zero: Instant) async {
-        var client = AgentClient(address: addresses.bound(transaction.node))
-        client.timeout = Bounds.answer
-        // Simulated clients do not retry either.
-        client.retries = 0
-        var options = ExecuteOptions()
-        options.retries = 0
-        if transaction.confirmations > 0 { options.wait = .nodes(transaction.confirmations) }
-        let outcome: Outcome
-        do throws(AgentClientError) {
-            guard let statements = try await statements(of: transaction, client, zero: zero) else { return }
-            let reply = try await client.execute(statements, options: options)
-            if let own = transaction.own { result.withLock { $0.tally.done(own, changed: reply.version != nil) } }
-            let rows = zip(transaction.rows, reply.results).filter { $0.1.rowsAffected > 0 }.map(\.0)
-            outcome = .acknowledged(actor: reply.actor, version: reply.version, rows: rows)
+        var outcome = Outcome.refused
+        do {
+            guard let done = try await perform(transaction, zero: zero) else { return }
+            outcome = done
+        } catch RequestError.rejected(let failure) {
+            if let own = transaction.own {
+                result.withLock { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), failure) }
+            }
         } catch {
-            if let own = transaction.own, let reason = error.rejection {
-                result.withLock { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), reason) }
-            }
-            switch error {
-            case .refused, .unreachable, .misuse: outcome = .refused
-            case .broken, .malformed, .lost, .cancelled: outcome = .unknown
-            }
+            if case RequestError.unknown = error { outcome = .unknown }
         }
         result.withLock { $0.entries.append(Entry(transaction: transaction, outcome: outcome, wasCancelled: Task.isCancelled)) }
     }
 
-    /// A client of a workload of kind `sql` may read and think first. Nil: it found no row, and writes nothing.
-    private func statements(
-        of transaction: PlannedTransaction, _ client: AgentClient, zero: Instant
-    ) async throws(AgentClientError) -> [Statement]? {
-        guard let own = transaction.own else { return transaction.statements }
+    /// Returns nil if the client of a `sql` workload found no row, and so wrote nothing.
+    private func perform(_ transaction: PlannedTransaction, zero: Instant) async throws -> Outcome? {
+        if let request = transaction.request {
+            let sent = Monotonic.now
+            try await services[transaction.node].perform(request.operation)
+            return .committed(sent...Monotonic.now)
+        }
+        guard let own = transaction.own else { return try await execute(transaction.statements, of: transaction) }
+        let client = clients[transaction.node]
         func moment() -> SQLWorkloadTransaction.Moment {
             SQLWorkloadTransaction.Moment(wall: clocks.wall(of: transaction.node), now: .zero + (Monotonic.now - zero))
         }
-        guard let query = own.query(at: moment()) else { return own.statements(at: moment()) }
-        guard let row = try await client.query(query.sql, query.parameters).first() else {
-            result.withLock { $0.tally.done(own, changed: false) }
-            return nil
+        var answer: QueryAnswer?
+        if let query = own.query(at: moment()) {
+            answer = try await client.query(query, timeout: Bounds.answer)
+            guard answer?.rows.isEmpty == false else {
+                result.withLock { $0.tally.done(own, changed: false) }
+                return nil
+            }
+            try await think(own)
         }
-        var answer = QueryAnswer(columns: row.columns)
-        answer.append(row.values)
-        do { try await Monotonic.sleep(until: Monotonic.now + own.think) } catch { throw .cancelled }
-        return own.statements(at: moment(), after: answer)
+        let (dialogue, sent) = (SQLDialogue(own, after: answer), Monotonic.now)
+        let hasWritten: Bool
+        if let begin = own.workload.begin {
+            hasWritten = try await converse(dialogue, begin: begin, with: client, at: moment)
+        } else if client.dialect == .postgres {
+            let sql = dialogue.statements(at: moment()).map(client.text).joined(separator: "\n;")
+            hasWritten = try await client.run(sql, timeout: Bounds.answer).hasWritten
+        } else {
+            return try await execute(dialogue.statements(at: moment()), of: transaction)
+        }
+        result.withLock { $0.tally.done(own, changed: hasWritten) }
+        return hasWritten ? .committed(sent...Monotonic.now) : .acknowledged(actor: nil, version: nil, rows: [])
+    }
+
+    private func execute(_ statements: [Statement], of transaction: PlannedTransaction) async throws -> Outcome {
+        let reply = try await clients[transaction.node].execute(statements, confirmations: transaction.confirmations, timeout: Bounds.answer)
+        result.withLock {
+            if let own = transaction.own { $0.tally.done(own, changed: reply.version != nil) }
+            if transaction.isInitial { $0.tally.wroteInitialRows() }
+        }
+        let rows = zip(transaction.rows, reply.results).filter { $0.1.rowsAffected > 0 }.map(\.0)
+        return .acknowledged(actor: reply.actor, version: reply.version, rows: rows)
+    }
+
+    /// Runs an interactive transaction, and returns whether it committed a write.
+    private func converse(
+        _ start: SQLDialogue, begin: String, with client: SQLClient, at moment: () -> SQLWorkloadTransaction.Moment
+    ) async throws(RequestError) -> Bool {
+        let deadline = Monotonic.now + Bounds.answer + start.remainingThink
+        return try await client.withSession(until: deadline) { session throws(RequestError) in
+            var (dialogue, hasWritten) = (start, false)
+            try await session.run(begin, until: deadline)
+            while let statement = dialogue.next(at: moment()) {
+                let reply = try await session.run(client.text(of: statement), until: deadline)
+                dialogue.record(reply.answer)
+                hasWritten = hasWritten || reply.hasWritten
+                if !dialogue.isFinished { try await think(dialogue.client) }
+            }
+            try await session.run(dialogue.isAbandoned ? "ROLLBACK" : "COMMIT", until: deadline)
+            return hasWritten && !dialogue.isAbandoned
+        }
+    }
+
+    private func think(_ client: SQLWorkloadTransaction) async throws(RequestError) {
+        do { try await Monotonic.sleep(until: Monotonic.now + client.think) } catch { throw .unknown("the run has ended") }
     }
 }

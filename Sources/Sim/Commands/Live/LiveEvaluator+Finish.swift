@@ -102,17 +102,14 @@ extension LiveEvaluator {
 
     /// Only requests have observed effects in a live run. Other faults are judged by their plan.
     private func idleFaults() -> [SimulationReport.CheckResult] {
-        let firings = evidence.faults.occurrences.indices
         var marks = FaultEffects()
-        for firing in firings where evidence.commands.failures[firing] == nil { marks.mark(firing) }
+        for firing in evidence.faults.occurrences.indices {
+            if let reason = evidence.commands.failures[firing] { referee.noteRefusal(of: firing, reason) } else { marks.mark(firing) }
+        }
         referee.marks = marks
         // The marks have no counts of datagrams, which the report would show as zero.
         defer { referee.marks = nil }
-        var results = referee.idleFaults
-        if !results.isEmpty, let reason = firings.compactMap({ evidence.commands.failures[$0] }).first {
-            results[0].detail += "; the first request that failed: \(reason)"
-        }
-        return results
+        return referee.idleFaults
     }
 
     private func countNetwork() {

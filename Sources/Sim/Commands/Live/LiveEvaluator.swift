@@ -253,7 +253,7 @@ package final class LiveEvaluator: ClusterView {
     }
 
     package func visitRows(ofTable table: Int, at agent: RecordedAgent, _ visit: ([Value]) -> Void) throws(UnreadableContent) -> Bool {
-        guard case .rows(let tables)? = evidence.tables[agent.index], !evidence.missingTables.contains(table) else { return false }
+        guard case .rows(let tables)? = evidence.tables[agent.index] else { return false }
         for row in tables[table] { visit(row) }
         return true
     }

@@ -23,8 +23,6 @@ package struct LiveEvidence: Sendable {
     package var refused: UInt64 = 0
     /// Each agent's tables at the end, or nil if it was not running.
     package var tables: [Tables?] = []
-    /// The indices of the scenario's tables that a migration has dropped or renamed.
-    package var missingTables: [Int] = []
     package var commands = Commands()
     /// The problems found by verifying each agent's database after the run, or nil if it was not verified.
     package var verification: [[String]?] = []

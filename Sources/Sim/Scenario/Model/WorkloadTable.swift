@@ -8,7 +8,7 @@ public struct WorkloadTable: Hashable, Sendable {
         /// The position in the primary key, from 1; 0 for other columns.
         package var keyPosition: Int
 
-        package static let rowid = Column(name: "rowid", content: .integer, keyPosition: 1)
+        fileprivate static let rowid = Column(name: "rowid", content: .integer, keyPosition: 1)
     }
 
     /// What a column is filled with, by its declared type.

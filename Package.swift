@@ -170,7 +170,10 @@ let package = Package(
             path: "Sources/Agent", exclude: ["admin-socket.md"], swiftSettings: strict),
         .target(
             name: "PatinaLive",
-            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent", "PatinaHost", "PatinaJSON", "PatinaWeb"],
+            dependencies: [
+                "PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent", "PatinaHost",
+                "PatinaJSON", "PatinaWeb",
+            ],
             path: "Sources/Live", swiftSettings: strict),
         .target(name: "CCommit", path: "Sources/CCommit", cSettings: commit),
         .target(name: "PatinaCommandLine", dependencies: ["PatinaTOML"], path: "Sources/CommandLine", swiftSettings: strict),

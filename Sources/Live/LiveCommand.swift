@@ -59,7 +59,9 @@ public struct LiveCommand: Sendable {
         progress("evaluating the checks")
         let verdict = LiveEvaluator(evidence.forEvaluator).evaluate()
         let unusableReasons = evidence.relay.unusableReasons(isDelayErrorBounded ? delayErrorBound : nil, effects: verdict.unusableReasons)
-        let outcome = Outcome(report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil, isViolated: verdict.isViolated)
+        let outcome = Outcome(
+            report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil,
+            isViolated: verdict.isViolated)
         if let output {
             try verdict.write(to: output, unusableReasons: outcome.unusableReasons)
             try Files.replace(output + "/report.json", with: Array(outcome.json.utf8))

@@ -73,7 +73,9 @@ struct LiveRunCommand: ParsableCommand {
             return results
         }
         let runs = results.map { outcome, folder in
-            RunPrinter.Run(report: outcome.report, json: outcome.json, folder: folder, unusableReasons: outcome.unusableReasons, isViolated: outcome.isViolated)
+            RunPrinter.Run(
+                report: outcome.report, json: outcome.json, folder: folder, unusableReasons: outcome.unusableReasons,
+                isViolated: outcome.isViolated)
         }
         if count == nil { printer.print(runs[0]) } else { printer.print(runs, out: out) }
         for kept in results.compactMap({ $0.outcome.kept }) { Output.error("the agents' files are in \(kept)") }

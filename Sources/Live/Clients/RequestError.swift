@@ -13,7 +13,8 @@ enum RequestError: Error, CustomStringConvertible {
     init(_ error: CodedError) {
         switch error.underlying {
         case .refused(_, _, let reason) where error.underlying.isTemporary: self = .rejected(SQLFailure(.temporary, reason))
-        case .refused(_, _, let reason): self = .rejected(error.code.map { SQLFailure(code: $0, message: reason) } ?? SQLFailure(.other, reason))
+        case .refused(_, _, let reason):
+            self = .rejected(error.code.map { SQLFailure(code: $0, message: reason) } ?? SQLFailure(.other, reason))
         case .unreachable, .misuse: self = .unavailable("\(error)")
         case .broken, .malformed, .lost, .cancelled: self = .unknown("\(error)")
         }

@@ -12,7 +12,12 @@ struct CommandStep: Sendable {
     }
 
     /// The steps of one sender run in order. Senders are independent, so a migration that waits for its lease delays no other request.
-    enum Sender: Hashable, Sendable { case migrator(Int), client(Int), deployer(Int), administrator }
+    enum Sender: Hashable, Sendable {
+        case migrator(Int)
+        case client(Int)
+        case deployer(Int)
+        case administrator
+    }
 
     let at: Instant
     /// The index of the occurrence in the fault plan.

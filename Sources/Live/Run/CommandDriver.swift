@@ -111,7 +111,8 @@ final class CommandDriver: Sendable {
         case .random(let seed):
             let tables = try await admin(node).schema().tables.tables.filter { !MigrationRecipe.owns($0) }
             var migration = RandomMigration(
-                schema: DeclaredSchema(tables: tables), protecting: plan.scenario.schema.flatMap(\.tableNames) + AgentTables.all.map(\.name),
+                schema: DeclaredSchema(tables: tables),
+                protecting: plan.scenario.schema.flatMap(\.tableNames) + AgentTables.all.map(\.name),
                 random: Random(seed: seed).fork("node", UInt64(node)))
             try await transact(migration.step(mark: mark).statements, at: node)
         case .recipe(let seed):

@@ -129,7 +129,8 @@ final class WorkloadDriver: Sendable {
     }
 
     private func execute(_ statements: [Statement], of transaction: PlannedTransaction) async throws -> Outcome {
-        let reply = try await clients[transaction.node].execute(statements, confirmations: transaction.confirmations, timeout: Bounds.answer)
+        let reply = try await clients[transaction.node].execute(
+            statements, confirmations: transaction.confirmations, timeout: Bounds.answer)
         result.withLock {
             if let own = transaction.own { $0.tally.done(own, changed: reply.version != nil) }
             if transaction.isInitial { $0.tally.wroteInitialRows() }

@@ -24,7 +24,8 @@ package struct CapturedBaseline: Hashable {
             guard let bytes = try? FileAccess.readBytes("\(stem).measured/\(fileName)"), let fields = try? JSONValue(json: bytes),
                 let hosts = fields["hosts"]?.number, let rate = fields["transactions_per_second"]?.number
             else { continue }
-            return CapturedBaseline(hosts: hosts, transactionsPerSecond: rate, median: fields["p50_ms"]?.number, tail: fields["p99_ms"]?.number)
+            return CapturedBaseline(
+                hosts: hosts, transactionsPerSecond: rate, median: fields["p50_ms"]?.number, tail: fields["p99_ms"]?.number)
         }
         return nil
     }
@@ -48,7 +49,8 @@ package struct CapturedBaseline: Hashable {
         var rows = [
             row("hosts", hosts, Double(scenario.topology.nodes)),
             row("transactions a second", transactionsPerSecond, (metric("transactions.acknowledged") ?? 0) / seconds),
-            row("propagation p50 (ms)", median, metric("propagation.p50_ms")), row("propagation p99 (ms)", tail, metric("propagation.p99_ms")),
+            row("propagation p50 (ms)", median, metric("propagation.p50_ms")),
+            row("propagation p99 (ms)", tail, metric("propagation.p99_ms")),
         ]
         for (name, key) in [("longest catch-up (ms)", "catch_up.max_ms"), ("refused transactions", "transactions.refused")] {
             if let value = metric(key) { rows.append(row(name, nil, value)) }

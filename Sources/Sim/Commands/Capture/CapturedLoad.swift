@@ -73,7 +73,9 @@ struct CapturedLoad {
         if shared != nil { countServicesAndKeys(observation) }
         chooseInitialRows(observation, stores: stores)
         if streams.isEmpty { guesses.append("The cluster wrote nothing during the window, so there is no [[workload]].") }
-        let latest = observation.latestWriteWins.filter { name in streams.contains { shapes[$0.table] != nil && $0.table.lowercased() == name.lowercased() } }
+        let latest = observation.latestWriteWins.filter { name in
+            streams.contains { shapes[$0.table] != nil && $0.table.lowercased() == name.lowercased() }
+        }
         if !latest.isEmpty { guesses.append("Inserts count as updates where the latest write wins: \(Figure.list(latest)).") }
     }
 
@@ -134,7 +136,9 @@ struct CapturedLoad {
         if !unchecked.isEmpty {
             guesses.append("Workloads write generated values, so \"1 OR\" disables the CHECK constraints of \(Figure.list(unchecked)).")
         }
-        if !unlinked.isEmpty { guesses.append("Generated rows have no parents, so the foreign keys of \(Figure.list(unlinked)) are left out.") }
+        if !unlinked.isEmpty {
+            guesses.append("Generated rows have no parents, so the foreign keys of \(Figure.list(unlinked)) are left out.")
+        }
         if !simplified.isEmpty {
             guesses.append("These tables cannot take generated rows as declared, and have plain columns: \(Figure.list(simplified)).")
         }
@@ -178,7 +182,9 @@ struct CapturedLoad {
                 "The cluster has \(Figure.count(instances, "service instance")). Each host registers \(instancesPerHost) under generated "
                     + "names, and every change of a service or its health counts as a registration.")
         }
-        if keyCount > 0 { guesses.append("The cluster has \(Figure.count(keyCount, "key")). The scenario starts without any, and only puts them.") }
+        if keyCount > 0 {
+            guesses.append("The cluster has \(Figure.count(keyCount, "key")). The scenario starts without any, and only puts them.")
+        }
     }
 
     private mutating func chooseInitialRows(_ observation: ClusterObservation, stores: Int) {
@@ -222,7 +228,8 @@ struct CapturedLoad {
     func registrations(at time: Duration) -> String {
         guard instancesPerHost > 0 else { return "" }
         let names = (1...instancesPerHost).map { "\"service-\($0)\"" }.joined(separator: ", ")
-        return "\n[[fault]]\nid = \"services\"\nkind = \"register\"\nselect = \"*\"\nservices = [\(names)]\nat = \"\(Quantity.print(time))\"\n"
+        return
+            "\n[[fault]]\nid = \"services\"\nkind = \"register\"\nselect = \"*\"\nservices = [\(names)]\nat = \"\(Quantity.print(time))\"\n"
     }
 
     /// The `[[workload]]` sections, which always have the observed total rate.

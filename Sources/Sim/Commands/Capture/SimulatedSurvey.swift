@@ -14,7 +14,9 @@ package struct SimulatedSurvey {
     private var inFlight: [(at: Instant, to: Int, message: SurveyMessage)] = []
 
     /// Observes a run from the end of its warmup. `shared` is nil unless the nodes share their schema.
-    package static func observe(_ scenario: Scenario, seed: UInt64, window: Duration) throws(ScenarioError) -> (observation: ClusterObservation, shared: DeclaredSchema?) {
+    package static func observe(_ scenario: Scenario, seed: UInt64, window: Duration) throws(ScenarioError) -> (
+        observation: ClusterObservation, shared: DeclaredSchema?
+    ) {
         func failure(_ message: String) -> ScenarioError { ScenarioError(file: scenario.file, line: nil, message: message) }
         let loaded = scenario.duration - scenario.warmup - scenario.drain
         guard window <= loaded else {
@@ -137,7 +139,9 @@ package struct SimulatedSurvey {
         }
         observation.define(tables: try store.schemaInForce().tables.map(\.name), from: try rows(ClusterObservation.schemaQuery))
         for (index, table) in observation.tables.enumerated() {
-            guard case .integer(let count)? = try rows("SELECT count(*) FROM \(WorkloadTable.quote(table.name))").first?.first else { continue }
+            guard case .integer(let count)? = try rows("SELECT count(*) FROM \(WorkloadTable.quote(table.name))").first?.first else {
+                continue
+            }
             observation.tables[index].rows = UInt64(count)
         }
         observation.latestWriteWins = host.settings.latestWriteWins

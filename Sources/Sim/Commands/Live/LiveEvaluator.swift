@@ -110,7 +110,8 @@ package final class LiveEvaluator: ClusterView {
         heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
         heap.push(.sample, at: recorder.interval)
         for entry in evidence.acknowledged.sorted(by: { ($0.node, $0.actor, $0.version) < ($1.node, $1.actor, $1.version) }) {
-            referee.acknowledged.record(host: writer(entry.actor, at: entry.node), actor: entry.actor, version: entry.version, rows: entry.rows)
+            referee.acknowledged.record(
+                host: writer(entry.actor, at: entry.node), actor: entry.actor, version: entry.version, rows: entry.rows)
         }
         referee.acknowledged.exempt(evidence.uncertain)
     }

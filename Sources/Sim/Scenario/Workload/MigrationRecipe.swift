@@ -25,7 +25,8 @@ package enum MigrationRecipe: Sendable {
 
     /// - Parameter wall: milliseconds since 1970.
     package init(for store: Store, wall: Int64, random: inout Random) throws(StoreError) {
-        try self.init(in: store.declaredSchema(), wall: wall, random: &random) { () throws(StoreError) in try store.schemaHistory().entries }
+        try self.init(in: store.declaredSchema(), wall: wall, random: &random) { () throws(StoreError) in try store.schemaHistory().entries
+        }
     }
 
     /// - Parameter changes: reads the history, in which a revert finds its drop.

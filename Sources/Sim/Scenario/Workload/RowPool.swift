@@ -72,7 +72,8 @@ extension SchemaProbe {
     /// Whether workloads can write a table: it has a suitable number of columns, and its constraints, generated columns and indexes accept
     /// a sample of generated rows.
     package func acceptsWorkloads(on table: String) -> Bool {
-        guard let shape = shape(of: table)?.keyed, (1...WorkloadTable.valueColumnsMaximum).contains(shape.values.count), !shape.keys.isEmpty,
+        guard let shape = shape(of: table)?.keyed, (1...WorkloadTable.valueColumnsMaximum).contains(shape.values.count),
+            !shape.keys.isEmpty,
             let connection = try? Connection.scratch()
         else { return false }
         defer { connection.close() }

@@ -228,7 +228,7 @@ def test_shared_schema(workspace: Workspace) -> None:
                     stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
     wait_until(lambda: patina("exec", "CREATE TABLE log (line TEXT)", expect=None).returncode == 0, 60, "the agent accepts DDL", pause=0.2)
     psql("CREATE TYPE mood AS ENUM ('good', 'bad')",
-         "CREATE TABLE people (id serial PRIMARY KEY, mail varchar(9) UNIQUE, mood mood, data jsonb, price numeric(4, 2) CHECK (price < 5))",
+         "CREATE TABLE people (id serial PRIMARY KEY, mail varchar(9) UNIQUE, mood mood, data jsonb, cost numeric(4, 2) CHECK (cost < 5))",
          "CREATE INDEX ON people (lower(mail))", "ALTER TABLE people RENAME TO users", f"COMMENT ON TABLE users IS '{SECRET}'",
          "CREATE TABLE people (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), owner integer NOT NULL REFERENCES users)",
          "CREATE TABLE links (a integer, b integer, PRIMARY KEY (a, b))", "INSERT INTO links VALUES (1, 2)",

@@ -69,7 +69,7 @@ let package = Package(
             name: "PatinaSimScenario",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaDiscovery", "PatinaTOML", "PatinaSimMeasures", "PatinaSimDisk",
-                "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog", "CSQLite",
+                "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
@@ -89,7 +89,7 @@ let package = Package(
             name: "PatinaSim",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaJSON", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "PatinaSimEngine", "PatinaSimReport", "CSQLite",
+                "PatinaSimEngine", "PatinaSimReport", "PatinaHost", "PatinaDiscovery", "CSQLite",
             ],
             path: "Sources/Sim/Commands", swiftSettings: strict),
         .target(name: "PatinaIO", dependencies: ["PatinaCore", "CLinux"], path: "Sources/IO", swiftSettings: strict),

@@ -61,17 +61,6 @@ package struct SQLWorkloadTally: Sendable {
         failure.kind == .temporary || failure.kind == .missingName && changesSchemas ? .unable(failure.message) : .failure(failure.message)
     }
 
-    /// The same as `refused`, for a client that has only SQLite's message.
-    package mutating func refused(_ client: SQLWorkloadTransaction, by node: Int, at now: Instant, _ reason: String) {
-        let kind: SQLFailure.Kind = reason.contains("constraint failed") ? .constraint : isOfOtherSchema(reason) ? .missingName : .other
-        refused(client, by: node, at: now, SQLFailure(kind, reason))
-    }
-
-    /// True if SQLite reports a missing table or column in a scenario with schema changes.
-    package func isOfOtherSchema(_ reason: String) -> Bool {
-        changesSchemas && ["no such table", "no such column", "has no column named"].contains { reason.contains($0) }
-    }
-
     /// Empty if the scenario has no `sql` workload.
     package var results: [SimulationReport.CheckResult] {
         func result(_ detail: String, valid: Bool, isJudged: Bool = true) -> [SimulationReport.CheckResult] {

@@ -108,13 +108,16 @@ extension LiveRun.Evidence {
             return !Files.exists(path)
         }
         evidence.commands = commands
+        evidence.commands.failedWorkloads = workload.requestErrors
         for entry in workload.entries {
             switch entry.outcome {
             case .acknowledged(let actor?, let version?, let rows):
                 evidence.acknowledged.append(
                     LiveEvidence.Acknowledged(node: entry.transaction.node, actor: actor, version: version, rows: rows))
             case .acknowledged: evidence.unchanged += 1
-            case .committed(let time): evidence.commands.writes.append(LiveEvidence.Request(node: entry.transaction.node, time: time))
+            case .committed(let time):
+                if let request = entry.transaction.request { evidence.commands.failedWorkloads[request.workload] = nil }
+                evidence.commands.writes.append(LiveEvidence.Request(node: entry.transaction.node, time: time))
             case .refused: evidence.refused += 1
             case .unknown:
                 evidence.uncertain += entry.transaction.rows

@@ -21,7 +21,7 @@ PAGE = "docs/getting-started/tutorial.md"
 SECONDS = 900
 RULE = "every order has a destination"
 # A live run whose timing was unusable is repeated this often.
-ATTEMPTS = 4
+ATTEMPTS = 10
 
 
 class Tutorial:
@@ -53,10 +53,7 @@ class Tutorial:
         """Runs the next block, which must succeed unless a comment says that it fails."""
         block = self.next(command)
         expected = 1 if block.endswith("# fails\n") else 0
-        for attempt in range(1, ATTEMPTS + 1):
-            if attempt == ATTEMPTS:
-                print("    the machine stays too busy, so the last live run is judged without its timing")
-                block = block.replace("live run", "live run --delay-error 10000")
+        for _ in range(ATTEMPTS):
             process, log = self.start(block)
             if process.wait(SECONDS) == expected or "could not keep up" not in log.read_text():
                 break

@@ -92,7 +92,7 @@ schema.sql = "{TABLES} CREATE TABLE items (value TEXT);"
 workload = [{COUNTING} {{ kind = "upsert", rate = "5/s", confirm = 1, at = "node:0-1" }}]
 fault = [{drawn}
   {{ kind = "table-pause", select = "node:0", at = "3s", for = "2s" }},
-  {{ kind = "shutdown", select = "node:2", at = "3s", for = "forever" }},
+  {{ kind = "shutdown", select = "node:2", at = "3s" }},
   {{ kind = "force-leave", select = "node:2", at = "11s" }},
 ]
 """ + rules(counted=COUNTED))

@@ -68,8 +68,8 @@ actor PostgresClient {
                 reply.answer.append(types.map { Value(postgresText: fields.value(), typeOID: $0) })
             case "C":
                 let words = fields.text().split(separator: " ")
-                if ["INSERT", "UPDATE", "DELETE", "MERGE"].contains(words.first), words.last != "0" { reply.hasWritten = true }
-            case "E": failure = fields.failure()
+                if ["INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"].contains(words.first), words.last != "0" { reply.hasWritten = true }
+            case "E": failure = try fields.failure()
             case "Z":
                 isReady = fields.number(1) == UInt8(ascii: "I")
                 if let failure { throw .rejected(failure) }
@@ -146,9 +146,12 @@ private struct Fields {
         return (name, UInt32(type))
     }
 
-    mutating func failure() -> SQLFailure {
+    /// - Throws: if the error ends the session, or leaves the outcome of a commit open.
+    mutating func failure() throws(RequestError) -> SQLFailure {
         var texts: [UInt8: String] = [:]
         while let code = take(1).first, code != 0 { texts[code] = text() }
-        return SQLFailure(sqlState: texts[UInt8(ascii: "C")] ?? "", message: texts[UInt8(ascii: "M")] ?? "")
+        let (state, message) = (texts[UInt8(ascii: "C")] ?? "", texts[UInt8(ascii: "M")] ?? "")
+        guard state != "08007", texts[UInt8(ascii: "S")] != "FATAL" else { throw .unknown(message) }
+        return SQLFailure(sqlState: state, message: message)
     }
 }

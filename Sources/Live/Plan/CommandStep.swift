@@ -7,7 +7,7 @@ struct CommandStep: Sendable {
         case migrate(MigrationAction, node: Int)
         case command(CommandAction, node: Int)
         case service(ServiceAction, node: Int, isEnd: Bool)
-        case remove(RemovalAction)
+        case remove(RemovalAction, node: Int)
         case pause(TablePauseAction, isEnd: Bool)
     }
 
@@ -56,7 +56,7 @@ struct CommandStep: Sendable {
             case .drain, .fail: return (steps(isEnd: false), steps(isEnd: true))
             case .register, .deregister, .random: return (steps(isEnd: false), [])
             }
-        case let action as RemovalAction: return ([.remove(action)], [])
+        case let action as RemovalAction: return (action.nodes.map { .remove(action, node: $0) }, [])
         case let action as TablePauseAction: return ([.pause(action, isEnd: false)], [.pause(action, isEnd: true)])
         default: return nil
         }

@@ -31,27 +31,34 @@ final class CommandDriver: Sendable {
     var results: LiveEvidence.Commands { record.withLock { $0 } }
 
     /// Runs until the last request is answered, or until the task is cancelled.
-    func run(zero: Instant) async {
+    ///
+    /// - Parameter warn: receives each sender's first error of each fault.
+    func run(zero: Instant, warn: @escaping @Sendable (String) -> Void) async {
         record.withLock { for step in plan.commands { $0.failures[step.firing] = "the run ended before the agent responded" } }
         await withDiscardingTaskGroup { group in
             for steps in Dictionary(grouping: plan.commands, by: \.sender).values {
                 group.addTask {
+                    var reported: Set<String> = []
                     for step in steps {
                         do { try await Monotonic.sleep(until: zero + (step.at - .zero)) } catch { return }
-                        await self.attempt(step)
+                        guard let error = await self.attempt(step) else { continue }
+                        let id = self.plan.scenario.faults[self.plan.faults.occurrences[step.firing].fault].id
+                        if reported.insert(id).inserted { warn("a request of fault \"\(id)\" failed: \(error)") }
                     }
                 }
             }
         }
     }
 
-    private func attempt(_ step: CommandStep) async {
+    private func attempt(_ step: CommandStep) async -> (any Error)? {
         do {
             try await perform(step)
             record.withLock { $0.failures[step.firing] = nil }
+            return nil
         } catch {
             // A firing has had an effect once any of its requests has succeeded.
             record.withLock { if $0.failures[step.firing] != nil, !(error is CancellationError) { $0.failures[step.firing] = "\(error)" } }
+            return error
         }
     }
 
@@ -65,7 +72,7 @@ final class CommandDriver: Sendable {
             // A backend fails whether or not its agent is running.
             if case .fail = action.change { return try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
             try await write(at: node) { try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
-        case .remove(let action): try await remove(action)
+        case .remove(let action, let node): try await remove(node, action)
         case .pause(let action, false): try await pause(action)
         case .pause(let action, true): for table in action.tables { try await resume(table, preferring: action.resumers) }
         }
@@ -156,25 +163,17 @@ final class CommandDriver: Sendable {
         return node
     }
 
-    private func remove(_ action: RemovalAction) async throws {
+    private func remove(_ node: Int, _ action: RemovalAction) async throws {
         // A host removes itself only if the scenario leaves no other choice.
         let author = try await firstMember(of: action.authors.filter { action.authors == action.nodes || !action.nodes.contains($0) })
-        var errors: [any Error] = []
-        for node in action.nodes {
-            let (name, sent) = (AgentFiles.hostName(node), Monotonic.now)
-            do {
-                if case .forget = action.manner {
-                    _ = try await admin(author).send(.host(.forget(name: name, prunes: false)))
-                    continue
-                }
-                _ = try await admin(author).send(.host(.remove(HostRemovalRequest(name: name, isForced: true, wait: 0))))
-                await fleet.noteRemoval(node)
-                record.withLock { $0.removals.append(LiveEvidence.Request(node: node, time: sent...Monotonic.now)) }
-            } catch {
-                errors.append(error)
-            }
+        let (name, sent) = (AgentFiles.hostName(node), Monotonic.now)
+        switch action.manner {
+        case .forget: _ = try await admin(author).send(.host(.forget(name: name, prunes: false)))
+        case .remove:
+            _ = try await admin(author).send(.host(.remove(HostRemovalRequest(name: name, isForced: true, wait: 0))))
+            await fleet.noteRemoval(node)
+            record.withLock { $0.removals.append(LiveEvidence.Request(node: node, time: sent...Monotonic.now)) }
         }
-        if errors.count == action.nodes.count, let error = errors.first { throw error }
     }
 
     private func pause(_ action: TablePauseAction) async throws {

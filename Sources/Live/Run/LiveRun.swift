@@ -96,7 +96,7 @@ struct LiveRun: Sendable {
                 return nil
             }
             group.addTask {
-                await commands.run(zero: zero)
+                await commands.run(zero: zero, warn: progress)
                 return nil
             }
             group.addTask {

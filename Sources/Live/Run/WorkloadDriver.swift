@@ -39,6 +39,8 @@ final class WorkloadDriver: Sendable {
         var late = 0
         var lateness = Histogram()
         var tally: SQLWorkloadTally
+        /// The last error of each workload of keys or services, by its index.
+        var requestErrors: [Int: String] = [:]
     }
 
     private let clients: [SQLClient]
@@ -83,12 +85,13 @@ final class WorkloadDriver: Sendable {
         do {
             guard let done = try await perform(transaction, zero: zero) else { return }
             outcome = done
-        } catch RequestError.rejected(let failure) {
-            if let own = transaction.own {
-                result.withLock { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), failure) }
-            }
         } catch {
             if case RequestError.unknown = error { outcome = .unknown }
+            let failure = if case RequestError.rejected(let failure) = error { failure } else { SQLFailure(.temporary, "\(error)") }
+            result.withLock {
+                if let own = transaction.own { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), failure) }
+                if let request = transaction.request { $0.requestErrors[request.workload] = failure.message }
+            }
         }
         result.withLock { $0.entries.append(Entry(transaction: transaction, outcome: outcome, wasCancelled: Task.isCancelled)) }
     }

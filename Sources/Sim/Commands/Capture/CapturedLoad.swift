@@ -72,6 +72,9 @@ struct CapturedLoad {
         assignStreams(hasAgents: shared != nil)
         if shared != nil { countServicesAndKeys(observation) }
         chooseInitialRows(observation, stores: stores)
+        if shared == nil, streams.contains(where: { [Self.keyTable, Self.serviceTable].contains($0.table) }) {
+            guesses.append("Without the shared schema, services and keys are written like ordinary tables.")
+        }
         if streams.isEmpty { guesses.append("The cluster wrote nothing during the window, so there is no [[workload]].") }
         let latest = observation.latestWriteWins.filter { name in
             streams.contains { shapes[$0.table] != nil && $0.table.lowercased() == name.lowercased() }
@@ -183,7 +186,7 @@ struct CapturedLoad {
                     + "names, and every change of a service or its health counts as a registration.")
         }
         if keyCount > 0 {
-            guesses.append("The cluster has \(Figure.count(keyCount, "key")). The scenario starts without any, and only puts them.")
+            guesses.append("The cluster has \(Figure.count(keyCount, "key")). The scenario starts without any, and puts one at a time.")
         }
     }
 

@@ -99,6 +99,8 @@ package struct LiveEvidence: Sendable {
         package var removals: [Request] = []
         /// Why none of the requests of a firing succeeded, by its index in the fault plan.
         package var failures: [Int: String] = [:]
+        /// The same for a workload of keys or services, by its index in the scenario.
+        package var failedWorkloads: [Int: String] = [:]
 
         package init() {}
     }

@@ -106,7 +106,7 @@ def check_only_rule_fails(output: str) -> None:
 
 
 def simulate(workspace: Workspace) -> Tutorial:
-    """Follows the page up to its live runs."""
+    """Follows the page up to the failure of the first migration."""
     tutorial = Tutorial(workspace)
     for command in ("init cluster", "CREATE TABLE", "INSERT INTO"):
         tutorial.run(command)
@@ -121,18 +121,15 @@ def simulate(workspace: Workspace) -> Tutorial:
     failed = tutorial.run("sim run one-step.toml")
     check_only_rule_fails(failed)
     check(re.search(r"(?s)against the baseline.*propagation p99.*catch-up", failed), f"the baseline is missing:\n{failed}")
-    explained = tutorial.run("sim why")
-    small = tomllib.loads((tutorial.folder / "small.toml").read_text())
-    check_equal(sorted(fault["kind"] for fault in small["fault"]), ["ddl", "partition"], "the faults that the failure needs")
-    check(all(word in explained for word in (RULE, "partition", "address")), f"the explanation lacks the cause:\n{explained}")
-    check("PASSED: shop: 0 of 3" in tutorial.run("sim run two-steps.toml"), "the migration in two steps has not passed")
     return tutorial
 
 
 @time_limit(SECONDS)
 def test_simulated(workspace: Workspace) -> None:
-    """tutorial.md without its live runs: the capture has the real rates, and only the unsafe migration strands writes."""
-    simulate(workspace)
+    """tutorial.md without its slow steps: the capture has the real rates, and only the unsafe migration strands writes."""
+    tutorial = simulate(workspace)
+    tutorial.next("sim shrink")
+    check("PASSED: shop: 0 of 3" in tutorial.run("sim run two-steps.toml"), "the migration in two steps has not passed")
 
 
 @nightly
@@ -141,6 +138,11 @@ def test_simulated(workspace: Workspace) -> None:
 def test_whole_tutorial(workspace: Workspace) -> None:
     """tutorial.md: the same two files give the same verdicts in the simulator and on real agents."""
     tutorial = simulate(workspace)
+    explained = tutorial.run("sim why")
+    small = tomllib.loads((tutorial.folder / "small.toml").read_text())
+    check_equal(sorted(fault["kind"] for fault in small["fault"]), ["ddl", "partition"], "the faults that the failure needs")
+    check(all(word in explained for word in (RULE, "partition", "address")), f"the explanation lacks the cause:\n{explained}")
+    check("PASSED: shop: 0 of 3" in tutorial.run("sim run two-steps.toml"), "the migration in two steps has not passed")
     check_only_rule_fails(tutorial.run("live run one-step.toml"))
     passed = tutorial.run("live run two-steps.toml")
     check(re.search(rf"passed.*{RULE}", passed) and "not evaluated" not in passed, f"the rule has not passed:\n{passed}")

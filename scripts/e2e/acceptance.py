@@ -141,7 +141,7 @@ def test_whole_tutorial(workspace: Workspace) -> None:
     explained = tutorial.run("sim why")
     small = tomllib.loads((tutorial.folder / "small.toml").read_text())
     check_equal(sorted(fault["kind"] for fault in small["fault"]), ["ddl", "partition"], "the faults that the failure needs")
-    check(all(word in explained for word in (RULE, "partition", "address")), f"the explanation lacks the cause:\n{explained}")
+    check(all(word in explained for word in (RULE, "dropped the column orders.address")), f"no cause:\n{explained}")
     check("PASSED: shop: 0 of 3" in tutorial.run("sim run two-steps.toml"), "the migration in two steps has not passed")
     check_only_rule_fails(tutorial.run("live run one-step.toml"))
     passed = tutorial.run("live run two-steps.toml")

@@ -69,7 +69,7 @@ let package = Package(
             name: "PatinaSimScenario",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaHost", "PatinaDiscovery", "PatinaTOML", "PatinaSimMeasures", "PatinaSimDisk",
-                "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog", "CSQLite",
+                "PatinaPostgresTypes", "PatinaPostgresSQL", "PatinaPostgresCatalog", "PatinaJSON", "CSQLite",
             ],
             path: "Sources/Sim/Scenario", swiftSettings: strict),
         .target(
@@ -89,7 +89,7 @@ let package = Package(
             name: "PatinaSim",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaJSON", "PatinaSimMeasures", "PatinaSimScenario", "PatinaSimDisk",
-                "PatinaSimEngine", "PatinaSimReport", "CSQLite",
+                "PatinaSimEngine", "PatinaSimReport", "PatinaHost", "PatinaDiscovery", "CSQLite",
             ],
             path: "Sources/Sim/Commands", swiftSettings: strict),
         .target(name: "PatinaIO", dependencies: ["PatinaCore", "CLinux"], path: "Sources/IO", swiftSettings: strict),
@@ -175,7 +175,10 @@ let package = Package(
             path: "Sources/Agent", exclude: ["admin-socket.md"], swiftSettings: strict),
         .target(
             name: "PatinaLive",
-            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent"],
+            dependencies: [
+                "PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent", "PatinaHost",
+                "PatinaJSON", "PatinaWeb",
+            ],
             path: "Sources/Live", swiftSettings: strict),
         .target(name: "CCommit", path: "Sources/CCommit", cSettings: commit),
         .target(name: "PatinaCommandLine", dependencies: ["PatinaTOML"], path: "Sources/CommandLine", swiftSettings: strict),

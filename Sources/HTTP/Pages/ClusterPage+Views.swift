@@ -192,7 +192,7 @@ extension ClusterPage {
         function showSchema({ schema, hosts }) {
           if (!schema) {
             show("schema-note");
-            return show("change-list", empty("The database did not respond in time."));
+            return show("change-list", empty("The state of the schema is unknown."));
           }
           const mode = schema.shared ? "Shared" : schema.configured === "shared" ? "Not shared yet" : "Schema files";
           const unfinished = schema.pending_count ? `${count(schema.pending_count, "change")} not in force on all hosts`

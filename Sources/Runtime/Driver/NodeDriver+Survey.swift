@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
@@ -104,6 +105,7 @@ extension NodeRuntime: SurveyAccess {
             observation.tables[index].rows = size?.rows
             observation.tables[index].bytes = size?.bytes
         }
+        if isSchemaShared { observation.useNames(of: try await schemaState().schema) }
         return .finished(observation)
     }
 }

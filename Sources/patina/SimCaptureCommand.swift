@@ -49,7 +49,7 @@ struct SimCapture: ParsableCommand {
             throw Failure("--window \(window) is not a duration from 1s to 1h, such as 30s or 5m", code: 2)
         }
         let runTime = try duration.map { text in
-            guard let time = Quantity.duration(text), time >= .seconds(20), time <= .seconds(3_600) else {
+            guard let time = DurationText.duration(text), time >= .seconds(20), time <= .seconds(3_600) else {
                 throw Failure("--duration \(text) is not a duration from 20s to 1h, such as 30s or 5m", code: 2)
             }
             return time

@@ -114,7 +114,9 @@ import Testing
             about = "A cluster with a shared schema."
             run = { duration = "8s", warmup = "3s", drain = "3s" }
             topology.nodes = 2
-            fault = [{ kind = "ddl", select = "node:0", at = "2s", sql = ["CREATE TABLE a (v TEXT NOT NULL)", "ALTER TABLE a RENAME TO b"] }]
+            fault = [
+              { kind = "ddl", select = "node:0", at = "2s", sql = ["CREATE TABLE a (v TEXT NOT NULL)", "ALTER TABLE a RENAME TO b"] },
+            ]
             workload = [{ kind = "sql", rate = "10/s", sql = "INSERT INTO b VALUES ('x')" }]
             check = [{ always = "no-acked-write-lost" }]
             """

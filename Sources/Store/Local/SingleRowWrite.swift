@@ -16,7 +16,7 @@ struct SingleRowWrite {
         sql.utf8.count <= textLimit && Self(sql).matches(sql, catalog, rules)
     }
 
-    /// Drops the query with which the PostgreSQL port tests a plan's assumptions before a write. Like a constraint, it fails or has no effect.
+    /// Drops the query with which the PostgreSQL port tests a plan's assumptions before a write. It fails or has no effect.
     static func withoutAssertion(_ statements: [Statement]) -> ArraySlice<Statement> {
         statements.dropFirst(
             statements.count == 2 && statements[0].sql.utf8.count <= textLimit && Self(statements[0].sql).isAssertion ? 1 : 0)

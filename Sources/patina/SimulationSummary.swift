@@ -33,6 +33,11 @@ enum SimulationSummary {
             lines += faults.lines() + [""]
         }
 
+        if let unseen = report.metrics.first(where: { $0.name == "host.unseen_writes" }), unseen.value > 0 {
+            lines += [
+                "transactions that wrote to a column or table which a migration dropped: \(number(unseen.value)) (\(unseen.name))", "",
+            ]
+        }
         if showsMetrics { lines += metrics(report) }
         if report.traceHash.isEmpty {
             lines.append("ran for \(seconds(report.simulatedTime)) on real agents")

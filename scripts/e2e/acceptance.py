@@ -120,6 +120,7 @@ def simulate(workspace: Workspace) -> Tutorial:
     tutorial.run(RULE)
     failed = tutorial.run("sim run one-step.toml")
     check_only_rule_fails(failed)
+    check("(host.unseen_writes)" in failed, f"the stranded writes are not counted:\n{failed}")
     check(re.search(r"(?s)against the baseline.*propagation p99.*catch-up", failed), f"the baseline is missing:\n{failed}")
     return tutorial
 

@@ -58,9 +58,14 @@ def test_layouts(workspace: Workspace) -> None:
         write(workspace, f"with-{name}-file", {"1_a.up.sql": FIRST + SECOND, name: "CREATE TABEL t"})
         refusal = sim(workspace, "new", f"with-{name}-file", "--force", expect=2).stderr
         check(cause in refusal, refusal)
-    write(workspace, "sqlx", {"11_c.sql": "-- no-transaction\nSELECT 1; SELECT 2;", "12_d.sql": DOWN})
     text = (workspace.directory / "scenario.toml").read_text()
-    for version, cause in ((11, "several transactions"), (12, "11_c would be skipped")):
+    for sql, version, cause in (
+        ("-- no-transaction\nSELECT 1; SELECT 2;", 11, "several transactions"),
+        ("-- +migrate Up notransaction\nSELECT 1; SELECT 2;", 11, "several transactions"),
+        ("BEGIN; SELECT 1; END; SELECT 2;", 11, "several transactions"),
+        ("SELECT 1;", 12, "11_c would be skipped"),
+    ):
+        write(workspace, "sqlx", {"11_c.sql": sql, "12_d.sql": DOWN})
         write(workspace, ".", {"more.toml": f"{text}[[fault]]\nkind = 'ddl'\nselect = '*'\nat = '5s'\nmigration = {version}\n"})
         refusal = sim(workspace, "run", "more.toml", expect=2).stderr
         check(cause in refusal, refusal)

@@ -19,12 +19,12 @@ final class CommandDriver: Sendable {
     private let fleet: AgentFleet
     private let files: AgentFiles
     private let addresses: LoopbackPlan
-    private let services: [ServiceHost]
+    private let services: [LiveServiceHost]
     private let record = Mutex(LiveEvidence.Commands())
     /// The number of active faults that keep each table paused.
     private let pauses = Mutex<[String: Int]>([:])
 
-    init(plan: LivePlan, fleet: AgentFleet, files: AgentFiles, addresses: LoopbackPlan, services: [ServiceHost]) {
+    init(plan: LivePlan, fleet: AgentFleet, files: AgentFiles, addresses: LoopbackPlan, services: [LiveServiceHost]) {
         (self.plan, self.fleet, self.files, self.addresses, self.services) = (plan, fleet, files, addresses, services)
     }
 

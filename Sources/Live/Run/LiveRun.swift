@@ -80,7 +80,7 @@ struct LiveRun: Sendable {
         let before = ProcessorTime.now
         progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
-        let services = (0..<plan.nodes).map { ServiceHost(node: $0, addresses: relay.plan) }
+        let services = (0..<plan.nodes).map { LiveServiceHost(node: $0, addresses: relay.plan) }
         // The instances must stay healthy until the last rule has run and the tables have been read.
         let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
         defer { for application in applications { application.cancel() } }

@@ -44,11 +44,11 @@ final class WorkloadDriver: Sendable {
     }
 
     private let clients: [SQLClient]
-    private let services: [ServiceHost]
+    private let services: [LiveServiceHost]
     private let clocks: AgentClocks
     private let result: Mutex<Result>
 
-    init(scenario: Scenario, clients: [SQLClient], services: [ServiceHost], clocks: AgentClocks) {
+    init(scenario: Scenario, clients: [SQLClient], services: [LiveServiceHost], clocks: AgentClocks) {
         self.clients = clients
         self.services = services
         self.clocks = clocks

@@ -117,8 +117,9 @@ package struct MigrationFolder: Sendable {
     /// Whether the tool would run the up part as several transactions, between which other clients can write.
     static func hasSeveralTransactions(_ text: String, dialect: ScenarioDialect) -> Bool {
         let isUnwrapped = ["-- no-transaction", "-- +goose no transaction"].contains { text.lowercased().contains($0) }
-        let commits = dialect.words(in: text).count { $0 == "COMMIT" }
-        return commits > 1 || commits == 0 && isUnwrapped && dialect.statements(in: text).count > 1
+        let transactions = dialect.parts(in: text).split(whereSeparator: dialect.commits)
+        if transactions.count > 1 { return true }
+        return isUnwrapped && transactions.contains { $0.count > 1 && !dialect.begins($0[$0.startIndex]) }
     }
 
     /// The text without the markers of dbmate and goose, and without the sections that they mark as down.
@@ -132,7 +133,7 @@ package struct MigrationFolder: Sendable {
             }
             if marks("up") || marks("down") {
                 isUp = marks("up")
-                if isUp, words.contains("transaction:false") { result += "-- no-transaction\n" }
+                if isUp, words.contains("transaction:false") || words.contains("notransaction") { result += "-- no-transaction\n" }
             } else if isUp {
                 result += line + text[line.endIndex...].prefix(1)
             }

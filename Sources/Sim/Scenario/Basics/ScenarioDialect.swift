@@ -25,11 +25,13 @@ package enum ScenarioDialect: String, Hashable, Sendable, CaseIterable {
     }
 
     /// The statements of a migration, which runs as one transaction whether or not it has BEGIN and COMMIT.
-    func statements(in script: String) -> [String] {
+    func statements(in script: String) -> [String] { parts(in: script).filter { !begins($0) && !commits($0) } }
+
+    /// All statements, including BEGIN and COMMIT.
+    func parts(in script: String) -> [String] {
         let text = Array(script.utf8)
         let parts = tokens(in: text).split { text[$0.lowerBound] == UInt8(ascii: ";") }
         return parts.map { String(decoding: text[$0[$0.startIndex].lowerBound..<$0[$0.endIndex - 1].upperBound], as: UTF8.self) }
-            .filter { !begins($0) && !commits($0) }
     }
 
     func begins(_ statement: String) -> Bool { ["BEGIN", "START"].contains(words(in: String(statement.prefix(16))).first) }

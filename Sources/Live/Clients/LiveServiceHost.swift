@@ -6,7 +6,7 @@ import PatinaSim
 
 /// The applications on one host of a live run. They register with its agent, answer its probes and renew their TTL checks, with the same
 /// intervals as simulated ones. They outlive the agent's processes.
-actor ServiceHost {
+actor LiveServiceHost {
     private final class Instance {
         /// Nil unless it is registered.
         var check: ServiceAction.Check?

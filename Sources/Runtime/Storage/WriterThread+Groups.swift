@@ -54,7 +54,7 @@ extension WriterThread {
     }
 
     /// A transaction can be interrupted while it runs, but not during the shared commit.
-    private func shared(_ job: WriterJob, _ statements: [Statement], _ key: RequestKey?) -> SharedTransaction {
+    func shared(_ job: WriterJob, _ statements: [Statement], _ key: RequestKey?) -> SharedTransaction {
         var texts = statements.makeIterator()
         var transaction = SharedTransaction(
             statements, key: key, by: job.bearer,

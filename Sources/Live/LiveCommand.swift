@@ -143,6 +143,10 @@ extension LiveRun.Evidence {
         evidence.areProcessorsScarce = (busyShare ?? 1) > 0.8 && plan.settings.allSatisfy { $0.machine.eventTime == .zero }
         evidence.incidents = incidents
         evidence.measurements = LiveMetrics.all.compactMap { SimulationReport.Metric($0, of: self) }
+        let dumps = tables.compactMap { $0 }
+        if plan.sharesSchema, !dumps.isEmpty, dumps.allSatisfy({ $0.failure == nil }) {
+            evidence.measurements.append(.init(name: LiveEvidence.unseenWrites, value: Double(Set(dumps.flatMap(\.unseenWrites)).count)))
+        }
         return evidence
     }
 }

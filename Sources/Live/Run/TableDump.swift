@@ -8,6 +8,8 @@ import PatinaStore
 struct TableDump: Sendable {
     /// The rows of `Scenario.tables` come first, with the key columns before the others. The rest serves only to compare the agents.
     var tables: [[[Value]]] = []
+    /// The actor and version of each transaction that the agent reports as unseen by a migration.
+    var unseenWrites: Set<[String?]> = []
     /// Why the tables could not be read; nil on success.
     var failure: String?
 
@@ -52,6 +54,11 @@ struct TableDump: Sendable {
             let schema = try await admin.schema().tables
             others += schema.tables.map(\.name)
             tables.append(schema.tables.map { $0.createStatements(in: schema).map { Value.text($0) } })
+            var last: Int64 = 0
+            while let writes = try await SchemaRequest.unseen(after: last).send(to: admin)["writes"]?.array, !writes.isEmpty {
+                for write in writes { unseenWrites.insert([write["actor"]?.text, write["version"]?.text]) }
+                last = writes.last?["number"]?.integer ?? .max
+            }
         }
         for name in Set(others).sorted() {
             tables.append(try await rows(try await columns(of: name).sorted().map(WorkloadTable.quote), of: name))

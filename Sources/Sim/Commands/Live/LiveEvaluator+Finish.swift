@@ -78,6 +78,7 @@ extension LiveEvaluator {
         let isAtRest = Set(agents.compactMap { $0.ledger?.fingerprint }).count <= 1
         for (check, result) in zip(scenario.checks, results) where !result.valid {
             if case .always(let invariant) = check, invariant != .noAcknowledgedWriteLost || isAtRest { return true }
+            if case .metric(LiveEvidence.unseenWrites, _, _) = check { return true }
         }
         for (rule, index) in zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)) {
             guard !results[index].valid, results[index].answers != nil else { continue }
@@ -156,6 +157,7 @@ extension LiveEvaluator {
         case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
         case .always(.bookkeepingMatchesRows) where evidence.verification.allSatisfy { $0 == nil }: "no database was verified"
         case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"
+        case .metric(let name, _, _) where evidence.measurements.contains { $0.name == name }: nil
         case .metric(let name, _, _) where ReportMetrics.onlySimulated.contains(name): "live runs do not measure \(name)"
         default: nil
         }

@@ -39,6 +39,8 @@ package struct LiveEvidence: Sendable {
     package var incidents: [String] = []
     /// Metrics that only live runs have. The report lists them last.
     package var measurements: [SimulationReport.Metric] = []
+    /// The one metric of simulated hosts that real agents also report, if their schema is shared.
+    package static let unseenWrites = "host.unseen_writes"
 
     package init(scenario: Scenario, seed: UInt64, faults: FaultPlan, zero: Instant) {
         self.scenario = scenario

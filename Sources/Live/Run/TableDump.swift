@@ -56,7 +56,7 @@ struct TableDump: Sendable {
             tables.append(schema.tables.map { $0.createStatements(in: schema).map { Value.text($0) } })
             var last: Int64 = 0
             while let writes = try await SchemaRequest.unseen(after: last).send(to: admin)["writes"]?.array, !writes.isEmpty {
-                for write in writes { unseenWrites.insert([write["actor"]?.text, write["version"]?.text]) }
+                for write in writes { unseenWrites.insert([write["actor"]?.string, write["version"]?.integer?.description]) }
                 last = writes.last?["number"]?.integer ?? .max
             }
         }

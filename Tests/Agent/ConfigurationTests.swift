@@ -351,7 +351,7 @@ struct ConfigurationTests {
     func writeLog() throws {
         #expect(try parse(Self.minimal).database.store.writeLog == nil)
         #expect(try parse(Self.minimal, ["DB__WRITE_LOG": "30d"]).database.store.writeLog == .seconds(2_592_000))
-        for text in ["0s", "-1d", "d", "36501d", "9223372036854775807d"] {
+        for text in ["30", "0s", "-1d", "d", "36501d", "9223372036854775807d"] {
             #expect(throws: ConfigurationError.self) { try parse(Self.minimal, ["DB__WRITE_LOG": text]) }
         }
     }

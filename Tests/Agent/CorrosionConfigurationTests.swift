@@ -20,7 +20,7 @@ struct CorrosionConfigurationTests {
     @Test(
         "configuration: what passes for a number (value)",
         arguments: [
-            ("'30'", 30), ("'+30'", 30), ("1.5", 2), ("1.4", 1), ("true", 1), ("'On'", 1), ("'1.5'", nil), ("nan", nil), ("-1", nil),
+            ("'30'", 30), ("'+30'", 30), ("1.5", 2), ("1.4", 1), ("true", 1), ("'On'", 1), ("'1,5'", nil), ("nan", nil), ("-1", nil),
         ]
             as [(String, Int?)])
     func numbers(value: String, seconds: Int?) {
@@ -93,8 +93,8 @@ struct CorrosionConfigurationTests {
         arguments: [
             "broadcast = 'loud'", "[gossip.broadcast.plumtree.eager_ratios]\nnear-pct = 50\nmid-pct = 50\nfar-pct = 50",
             "[telemetry]\nopen-telemetry = 'from_env'", "[api.pg]\nreadonly = true", "[[api.pg]]\nreadonly = true", "[reaper.tables.t]",
-            "client_addr = '10.0.0.1:x'", "[reaper]\ncheck_interval = '1h'", "[reaper.tables]\nt = '7d'",
-            "[perf]\nmax_sync_backoff = '15s'",
+            "client_addr = '10.0.0.1:x'", "[reaper]\ncheck_interval = '1x'", "[reaper.tables]\nt = '7d'",
+            "[perf]\nmax_sync_backoff = 'soon'",
         ])
     func refusals(lines: String) throws {
         #expect(try parse(lines).warnings.count == 1)

@@ -48,8 +48,7 @@ import Testing
             #expect(given.services.dnsSettings.serviceTTL["web"] == 60 && given.database.dropRetention == .seconds(86_400))
             #expect(given.database.writer.turn == .seconds(1) && given.warnings.isEmpty)
         }
-        #expect(try Self.parse("db.drop_retention = 7").warnings.first?.contains("means seconds") == true)
-        for line in ["db.write_log = true", "perf.shutdown_timeout = '2h'"] {
+        for line in ["db.drop_retention = 7", "db.write_log = true", "perf.shutdown_timeout = '2h'"] {
             #expect(throws: ConfigurationError.self) { try Self.parse(line) }
         }
     }

@@ -2,7 +2,7 @@ import PatinaTrust
 
 /// Readers of durations. A bare number counts the key's unit, and so does the result.
 extension ConfigurationReader {
-    /// A shorter retention without a unit was probably meant in hours or days.
+    /// A shorter retention without a unit was probably meant in hours or days, and would delete data early.
     private static let plausibleRetention: Int64 = 3_600
 
     func duration(_ key: String, in range: ClosedRange<Int64>, unit: DurationText.Unit = .seconds) throws(ConfigurationError) -> Int64? {
@@ -31,13 +31,13 @@ extension ConfigurationReader {
     }
 
     /// The time for which data is kept.
-    func retention(_ key: String, _ warnings: inout [String]) throws(ConfigurationError) -> Duration? {
+    func retention(_ key: String) throws(ConfigurationError) -> Duration? {
         guard let text = try string(key) else { return nil }
         guard let seconds = DurationText.count(text), seconds > 0 else {
             throw invalid(key, .string(text), Self.describe(1...DurationText.longestSeconds, .seconds))
         }
         if seconds < Self.plausibleRetention, !text.contains(where: \.isLetter) {
-            warnings.append("\(key) is \(text), which means seconds: add a unit, as in \"\(text)d\" or \"\(text)s\"")
+            throw invalid(key, .string(text), "a duration with a unit, such as \"\(text)d\" or \"\(text)s\"")
         }
         return .seconds(seconds)
     }

@@ -29,7 +29,7 @@ extension Settings {
             "how long `patina schema revert` can restore a table or column that was dropped from the shared schema. "
                 + "Use the same value on all hosts"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let retention = try reader.retention(key, &new.warnings) { new.database.dropRetention = retention }
+            if let retention = try reader.retention(key) { new.database.dropRetention = retention }
         },
         Setting(
             "db.migrations", ours: true, "\"reachable-hosts\"",

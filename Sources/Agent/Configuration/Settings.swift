@@ -109,7 +109,7 @@ public enum Settings {
         Setting(
             "db.write_log", ours: true, "\"30d\"", fallback: "none",
             "how long the [write log](token-rights.md#write-log) `__patina_writes` records which token wrote what"
-        ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.retention(key, &new.warnings) },
+        ) { (reader, key, new) throws(ConfigurationError) in new.database.store.writeLog = try reader.retention(key) },
         Setting(
             "db.tombstone_retention_secs", ours: true, "2592000", fallback: "none",
             "the age at which [tombstones](../internals/merging.md#tombstones) are garbage-collected: at least 3600, and the same on "

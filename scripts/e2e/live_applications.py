@@ -109,6 +109,7 @@ fault = [
 check = [
   { always = "empty", query = "SELECT id FROM items" },
   { always = "empty", query = "SELECT id FROM items WHERE note = 'x'" },
+  # This one passes: every agent has the built-in table, although nothing writes to it.
   { always = "empty", query = "SELECT key FROM consul_kv" },
 ]
 """)

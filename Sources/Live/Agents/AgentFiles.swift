@@ -55,7 +55,7 @@ struct AgentFiles: Sendable {
     func write(_ plan: LivePlan, _ addresses: LoopbackPlan) throws(LiveError) {
         try certificates.make(addresses, expiring: plan.expiring)
         for node in 0..<nodes {
-            try writeSchema(plan.scenario.schema + plan.scenario.builtInTables(beside: plan.scenario.schema), of: node)
+            try writeSchema(plan.files(of: plan.scenario.schema), of: node)
             try writeConfiguration(of: node, plan, addresses, allowDestructiveSchema: false)
             let settings = plan.settings[node].protocolSettings
             if settings != ProtocolSettings() { try Self.write(settings.bytes, to: self.settings(node)) }

@@ -31,6 +31,9 @@ actor AgentFleet {
     private let executable: String
     private let files: AgentFiles
     private let addresses: LoopbackPlan
+    private let builtInTables: [String]
+    /// The agents that have created them.
+    private var provided: Set<Int> = []
     private var children: [Int: ChildProcess] = [:]
     /// The processes that were asked to exit.
     private var expected: Set<Int32> = []
@@ -47,10 +50,11 @@ actor AgentFleet {
     private(set) var incidents: [String] = []
     private var isEnding = false
 
-    init(executable: String, files: AgentFiles, addresses: LoopbackPlan) {
+    init(executable: String, files: AgentFiles, addresses: LoopbackPlan, builtInTables: [String]) {
         self.executable = executable
         self.files = files
         self.addresses = addresses
+        self.builtInTables = builtInTables
         heldDownBy = Array(repeating: 0, count: files.nodes)
         pausedBy = Array(repeating: 0, count: files.nodes)
         slowedBy = Array(repeating: [], count: files.nodes)
@@ -58,7 +62,7 @@ actor AgentFleet {
 
     /// The agents that are running and were not stopped.
     var responsive: [Int] {
-        (0..<files.nodes).filter { children[$0]?.hasEnded == false && pausedBy[$0] == 0 }
+        (0..<files.nodes).filter { children[$0]?.hasEnded == false && pausedBy[$0] == 0 && heldDownBy[$0] == 0 }
     }
 
     /// The responsive agents that no operator has removed from the cluster.
@@ -76,7 +80,7 @@ actor AgentFleet {
             let (client, admin) = (AgentClient(address: addresses.bound(node)), AdminClient(path: files.adminSocket(node)))
             while Monotonic.now < deadline {
                 let hasSchema = isSeeded ? (try? await admin.schema().isShared) == true : true
-                if hasSchema, (try? await client.ready()) == true { break }
+                if hasSchema, provided.contains(node), (try? await client.ready()) == true { break }
                 try await Task.sleep(for: Timeouts.poll * 5)
             }
         }
@@ -110,6 +114,17 @@ actor AgentFleet {
         }
         children[node] = child
         processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .started))
+        Task { try await provideTables(at: node, child) }
+    }
+
+    /// Creates the built-in tables with a write that changes nothing. Every process needs it, because its disk may be new.
+    private func provideTables(at node: Int, _ child: ChildProcess) async throws {
+        let client = SQLClient(node: node, addresses: addresses, dialect: .sqlite)
+        let writes = builtInTables.map { Statement("DELETE FROM \($0) WHERE 0") }
+        while !writes.isEmpty, !child.hasEnded, (try? await client.execute(writes, timeout: Timeouts.start)) == nil {
+            try await Task.sleep(for: Timeouts.poll * 5)
+        }
+        provided.insert(node)
     }
 
     /// Starts an agent from a thread that lives as long as the agent. The agent receives SIGCONT when that thread exits (see `Scheduling`),

@@ -37,6 +37,13 @@ struct LivePlan: Sendable {
     /// A real agent gets a table with a serial key only through DDL.
     var sharesSchema: Bool { scenario.sharesSchema || scenario.faults.contains { $0.kind == "random-serial" } }
 
+    /// The built-in tables that a write must create at each agent. Schema files cannot do that with a shared schema, because an agent
+    /// ignores them once it has received the schema, which omits these tables.
+    var tablesCreatedByWrite: [String] { sharesSchema ? scenario.builtInTables(beside: scenario.schema).flatMap(\.tableNames) : [] }
+
+    /// An agent's schema files, which otherwise include the built-in tables.
+    func files(of schema: [SchemaFile]) -> [SchemaFile] { sharesSchema ? schema : schema + scenario.builtInTables(beside: schema) }
+
     /// The agents whose certificates expire at some time.
     var expiring: Set<Int> {
         processes.reduce(into: []) { result, step in

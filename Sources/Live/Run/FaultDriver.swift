@@ -76,7 +76,7 @@ struct FaultDriver: Sendable {
         case .endDrift(let nodes, let partsPerMillion): for node in nodes { clocks.endDrift(node, of: partsPerMillion) }
         case .changeSchema(let nodes, let schema, let allowDestructive):
             for node in nodes {
-                try files.writeSchema(schema + plan.scenario.builtInTables(beside: schema), of: node)
+                try files.writeSchema(plan.files(of: schema), of: node)
                 try files.writeConfiguration(of: node, plan, addresses, allowDestructiveSchema: allowDestructive)
                 // An agent that is down reads the files when it starts.
                 guard await fleet.responsive.contains(node) else { continue }

@@ -47,7 +47,7 @@ struct LiveRun: Sendable {
             let relay = try Relay(
                 nodes: plan.nodes, network: plan.makeNetwork(), timeline: plan.network, random: Random(seed: plan.seed).fork("flips"),
                 stall: stall)
-            let fleet = AgentFleet(executable: executable, files: files, addresses: relay.plan)
+            let fleet = AgentFleet(executable: executable, files: files, addresses: relay.plan, builtInTables: plan.tablesCreatedByWrite)
             relay.start()
             do {
                 return try await run(files, relay, fleet)

@@ -177,7 +177,7 @@ let package = Package(
             name: "PatinaLive",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaTOML", "PatinaSim", "PatinaIO", "PatinaClient", "PatinaAgent", "PatinaHost",
-                "PatinaJSON", "PatinaWeb",
+                "PatinaJSON", "PatinaWeb", "PatinaTrust",
             ],
             path: "Sources/Live", swiftSettings: strict),
         .target(name: "CCommit", path: "Sources/CCommit", cSettings: commit),

@@ -57,6 +57,9 @@ struct ReconnectingStream<Event: Sendable>: Sendable {
         return try take(await reading.done.wait(atMost: timeLimit)) ?? []
     }
 
+    /// Closes the connection. The next read resumes after the last event that was returned.
+    mutating func disconnect() { (reading, answer) = (nil, nil) }
+
     private mutating func take(_ done: (ReconnectingStream, Result<[Event]?, AgentClientError>)?) throws(AgentClientError) -> [Event]? {
         if let (stream, result) = done {
             self = stream
@@ -198,6 +201,9 @@ public struct EventStream<Event: Sendable>: AsyncSequence, Sendable {
 
         /// The agent's code for the error that `next` has thrown.
         var errorCode: ErrorCode? { stream.errorCode }
+
+        /// Closes the connection. The stream resumes when it needs the next event.
+        package mutating func disconnect() { stream.disconnect() }
 
         /// Waits for the next event. The stream ends only with an error.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> Event? {

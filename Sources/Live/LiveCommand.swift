@@ -1,5 +1,6 @@
 import PatinaAgent
 import PatinaIO
+import PatinaJSON
 import PatinaProtocol
 import PatinaSim
 import PatinaStore
@@ -60,7 +61,7 @@ public struct LiveCommand: Sendable {
         let verdict = LiveEvaluator(evidence.forEvaluator).evaluate()
         let unusableReasons = evidence.relay.unusableReasons(isDelayErrorBounded ? delayErrorBound : nil, effects: verdict.unusableReasons)
         let outcome = Outcome(
-            report: verdict.report, unusableReasons: unusableReasons, kept: keepsFiles ? evidence.files.root : nil,
+            report: verdict.report, unusableReasons: unusableReasons + evidence.rules.doubts, kept: keepsFiles ? evidence.files.root : nil,
             isViolated: verdict.isViolated)
         if let output {
             try verdict.write(to: output, unusableReasons: outcome.unusableReasons)
@@ -74,7 +75,8 @@ public struct LiveCommand: Sendable {
 extension LiveCommand.Outcome {
     /// The report as JSON, preceded by the fields that only live runs have.
     public var json: String {
-        let reasons = unusableReasons.map { "\"" + $0.replacing("\"", with: "'") + "\"" }.joined(separator: ", ")
+        let reasons = unusableReasons.map { String(decoding: JSONValue.string($0.replacing("\"", with: "'")).json(), as: UTF8.self) }
+            .joined(separator: ", ")
         return "{\n  \"engine\": \"live\",\n  \"usable\": \(unusableReasons.isEmpty),\n  \"shortcomings\": [\(reasons)],"
             + report.json.dropFirst()
     }
@@ -84,17 +86,19 @@ extension LiveRun.Evidence {
     /// Converts the run's records into the input of `LiveEvaluator`.
     var forEvaluator: LiveEvidence {
         var evidence = LiveEvidence(scenario: plan.scenario, seed: plan.seed, faults: plan.faults, zero: zero)
+        var starts = [Int](repeating: 0, count: plan.nodes)
         for process in processEvents {
             switch process.kind {
             case .started:
-                let number = evidence.processes.count { $0.node == process.node } + 1
-                evidence.processes.append(
-                    LiveEvidence.AgentProcess(
-                        node: process.node, number: number,
-                        log: .file(RecordedLog.find(in: files.recording(process.node, process: number))),
-                        ended: nil))
+                starts[process.node] += 1
+                for log in RecordedLog.find(in: files.recording(process.node, process: starts[process.node])) {
+                    let number = evidence.processes.count { $0.node == process.node } + 1
+                    evidence.processes.append(
+                        LiveEvidence.AgentProcess(node: process.node, number: number, log: .file(log.path), ended: log.ended))
+                }
             case .ended:
-                guard let index = evidence.processes.lastIndex(where: { $0.node == process.node }) else { continue }
+                // After an immediate restart, the next process may be listed first.
+                guard let index = evidence.processes.firstIndex(where: { $0.node == process.node && $0.ended == nil }) else { continue }
                 evidence.processes[index].ended = process.at
             case .paused: evidence.pauses.append(LiveEvidence.Pause(node: process.node, from: process.at, to: nil))
             case .resumed:
@@ -126,6 +130,8 @@ extension LiveRun.Evidence {
             }
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
+        evidence.commands.failures.merge(faults.failures) { first, _ in first }
+        (evidence.trust, evidence.subscriptions, evidence.contacts) = (trust, subscriptions, plan.contacts)
         evidence.verification = verification
         evidence.rules = rules
         evidence.tally = workload.tally
@@ -143,6 +149,7 @@ extension LiveRun.Evidence {
         evidence.areProcessorsScarce = (busyShare ?? 1) > 0.8 && plan.settings.allSatisfy { $0.machine.eventTime == .zero }
         evidence.incidents = incidents
         evidence.measurements = LiveMetrics.all.compactMap { SimulationReport.Metric($0, of: self) }
+        if plan.scenario.node.certificateSeconds != nil { evidence.measurements += trust.metrics }
         let dumps = tables.compactMap { $0 }
         if plan.sharesSchema, !dumps.isEmpty, dumps.allSatisfy({ $0.failure == nil }) {
             evidence.measurements.append(.init(name: LiveEvidence.unseenWrites, value: Double(Set(dumps.flatMap(\.unseenWrites)).count)))

@@ -25,7 +25,7 @@ enum LiveMetrics {
         ) { Double($0.workload.entries.count { if case .unknown = $0.outcome { true } else { false } }) },
         MetricDefinition(
             "live.faults.lateness_max_ms", "the largest delay in injecting a process fault", unit: .milliseconds
-        ) { Double($0.faultLateness.nanoseconds / 1_000) / 1_000 },
+        ) { Double($0.faults.lateness.nanoseconds / 1_000) / 1_000 },
         MetricDefinition(
             "live.machine_busy_percent", "the utilisation of the run's CPUs by all processes; above 80, agents wait for each other",
             unit: .percent

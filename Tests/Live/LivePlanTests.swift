@@ -55,6 +55,7 @@ import Testing
         let kind = try #require(FaultKind.named(name))
         var lines = ["[[fault]]", "id = \"it\"", "kind = \"\(name)\"", "at = \"4s\""]
         if kind.lasts { lines.append("for = \"3s\"") }
+        if name == "rolling-upgrade" { lines.append("wire = \"1.0\"") }
         for key in kind.keys where key.fallback == nil {
             let value =
                 switch key.form {

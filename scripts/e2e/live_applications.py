@@ -44,8 +44,9 @@ def failures(report: dict[str, Any]) -> list[str]:
     return [f"{each['name']}: {each['detail']}" for each in report["checks"] if each["valid"] is not True]
 
 
-def check_both_pass(workspace: Workspace, text: str) -> None:
-    scenario = write(workspace, HEAD + text + CHECKS)
+def check_both_pass(workspace: Workspace, text: str, drain: int = 8) -> None:
+    head = HEAD.replace('"20s"', f'"{12 + drain}s"').replace('"8s"', f'"{drain}s"')
+    scenario = write(workspace, head + text + CHECKS.replace('"8s"', f'"{drain}s"'))
     run([workspace.patina, "sim", "run", scenario], timeout=200)
     done = live(workspace, scenario, "--json", *WIDE, expect=None)
     check(done.stdout, f"the run has no report: {done.stderr}")
@@ -87,6 +88,7 @@ def test_random_commands(workspace: Workspace) -> None:
     """Each random command has an effect on agents, beside a table pause, confirmations and SQLite's interactive transactions."""
     kinds = ("ddl", "migration", "drop", "kv", "serial", "token", "service")
     drawn = "".join(f'{{ kind = "random-{kind}", select = "node:0-1", every = "2s" }},\n' for kind in kinds)
+    # The migrations wait for each other, so on a slow machine they reach far into the drain.
     check_both_pass(workspace, f"""
 schema.sql = "{TABLES} CREATE TABLE items (value TEXT);"
 workload = [{COUNTING} {{ kind = "upsert", rate = "5/s", confirm = 1, at = "node:0-1" }}]
@@ -95,7 +97,7 @@ fault = [{drawn}
   {{ kind = "shutdown", select = "node:2", at = "3s" }},
   {{ kind = "force-leave", select = "node:2", at = "11s" }},
 ]
-""" + rules(counted=COUNTED))
+""" + rules(counted=COUNTED), drain=25)
 
 
 def test_failures_despite_timing(workspace: Workspace) -> None:

@@ -1,5 +1,6 @@
 import PatinaAgent
 import PatinaTOML
+import PatinaTrust
 
 /// The certificates of a live run (a scenario on real agents): its own CA, and a server and a client certificate for each agent, so that
 /// all connections use mTLS. Agents that are affected by an expiry fault also get expired certificates.
@@ -49,6 +50,31 @@ struct AgentCertificates: Sendable {
         }
     }
 
+    /// The configuration that `patina init` writes for a machine. The agent uses only the certificates next to it.
+    static func setupFile(in machine: String) -> String { machine + "/tls/init.toml" }
+
+    /// Sets up agent 0 as `patina init cluster` does, and the others with invitations.
+    func foundCluster(_ addresses: LoopbackPlan, lifetimeSeconds: Int) throws(LiveError) {
+        guard let lifetime = CertificateLifetime(seconds: lifetimeSeconds) else {
+            throw LiveError("ca.lifetime must be \(CertificateLifetime.form)")
+        }
+        func setup(_ node: Int) -> HostSetup {
+            var setup = HostSetup(configurationFile: Self.setupFile(in: files.folder(node)))
+            (setup.database, setup.adminSocket, setup.listen) = (files.database(node), files.adminSocket(node), addresses.bound(node))
+            setup.settings = [ConfigurationEntry("gossip.host_name", text: files.hostName(node))]
+            return setup
+        }
+        do {
+            _ = try setup(0).found(at: HostAndPort(addresses.advertised(0)), names: [], lifetime: lifetime)
+            let first = try AgentConfiguration.load(file: setup(0).configurationFile, environment: [:])
+            for node in 1..<files.nodes {
+                _ = try setup(node).join(by: Invitation(for: HostAndPort(addresses.advertised(node)), names: [], by: first, caKey: nil))
+            }
+        } catch {
+            throw LiveError("cannot set up the cluster's CA: \(error)")
+        }
+    }
+
     /// The agent's next process presents expired certificates.
     func expire(_ node: Int) throws(LiveError) { try install(.expired, at: node) }
 
@@ -56,14 +82,20 @@ struct AgentCertificates: Sendable {
     func renew(_ node: Int) throws(LiveError) { try install(.valid, at: node) }
 
     /// The section of an agent's configuration.
-    func configuration(_ node: Int) -> String {
+    ///
+    /// - Parameter hasSigner: the certificates come from `foundCluster`, and serve both roles.
+    func configuration(_ node: Int, hasSigner: Bool) -> String {
         let folder = folder(node)
-        return """
+        let server = """
             [gossip.tls]
             cert_file = \(TOMLText.quote("\(folder)/\(Certificates.serverCertificateFile)"))
             key_file = \(TOMLText.quote("\(folder)/\(Certificates.serverKeyFile)"))
-            ca_file = \(TOMLText.quote("\(caFolder)/\(Certificates.caCertificateFile)"))
+            ca_file = \(TOMLText.quote("\(hasSigner ? folder : caFolder)/\(Certificates.caCertificateFile)"))
 
+            """
+        if hasSigner { return server }
+        return """
+            \(server)
             [gossip.tls.client]
             cert_file = \(TOMLText.quote("\(folder)/\(Certificates.clientCertificateFile)"))
             key_file = \(TOMLText.quote("\(folder)/\(Certificates.clientKeyFile)"))

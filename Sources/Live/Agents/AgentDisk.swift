@@ -1,6 +1,8 @@
+import Glibc
 import PatinaIO
 import PatinaProtocol
 import PatinaSim
+import PatinaStore
 
 /// Applies disk faults to the agents' database files in a live run. A running agent must be paused meanwhile.
 struct AgentDisk: Sendable {
@@ -9,12 +11,53 @@ struct AgentDisk: Sendable {
     /// The files that survive a power loss, which excludes the shared-memory file.
     private static let parts = DiskFault.File.allCases.map(\.suffix)
     private static let all = parts + ["-shm"]
+    private static let lockWait = Duration.seconds(2)
 
     private func copy(_ node: Int, _ mark: UInt64) -> String { "\(files.folder(node))/copy-\(mark)" }
 
     /// Removes all files of a database.
     func wipe(_ node: Int) {
         for suffix in Self.all { AgentFiles.remove(files.database(node) + suffix) }
+    }
+
+    /// Also removes what an agent keeps beside its database, such as the cluster's identity and renewed certificates.
+    func erase(_ node: Int) {
+        for name in (try? Files.list(files.folder(node))) ?? [] where name.contains(AgentFiles.databaseName) {
+            AgentFiles.remove("\(files.folder(node))/\(name)")
+        }
+    }
+
+    /// Moves the files of a new machine into place.
+    func replace(_ node: Int, by folder: String) throws {
+        erase(node)
+        for name in try Files.list(folder) {
+            let target = "\(files.folder(node))/\(name)"
+            AgentFiles.remove(target)
+            guard rename("\(folder)/\(name)", target) == 0 else { throw SystemError("cannot replace \(target)") }
+        }
+    }
+
+    /// Copies another agent's database, identity ranges and schema files.
+    func clone(_ source: Int, onto node: Int) throws(LiveError) {
+        wipe(node)
+        try files.writeSchema([], of: node)
+        let schema = ((try? Files.list(files.folder(source) + "/schema")) ?? []).map { "schema/" + $0 }
+        for name in (Self.parts + ["-identities"]).map({ AgentFiles.databaseName + $0 }) + schema {
+            let path = "\(files.folder(source))/\(name)"
+            if Files.exists(path) { try AgentFiles.copy(path, to: "\(files.folder(node))/\(name)") }
+        }
+    }
+
+    /// Changes rows through SQLite, whose locks let the agent keep running. Returns whether a row has changed.
+    func write(_ action: ForeignWriteAction, to table: WorkloadTable, at node: Int, using random: inout Random) -> Bool {
+        guard Files.exists(files.database(node)), let connection = try? Connection.unguarded(.file(files.database(node))) else {
+            return false
+        }
+        defer { connection.close() }
+        guard (try? connection.execute("PRAGMA busy_timeout = \(Self.lockWait.milliseconds)")) != nil,
+            (try? connection.execute("BEGIN IMMEDIATE")) != nil
+        else { return false }
+        return action.apply(to: table, through: connection, using: &random) && (try? connection.execute("COMMIT")) != nil
     }
 
     /// Saves a byte-for-byte backup.

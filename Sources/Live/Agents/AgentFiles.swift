@@ -4,9 +4,23 @@ import PatinaProtocol
 import PatinaSim
 import PatinaStore
 import PatinaTOML
+import Synchronization
 
 /// The directory layout and configuration files of the agents in one live run.
 struct AgentFiles: Sendable {
+    /// The parts of an agent's configuration that faults change.
+    struct Overrides: Sendable {
+        var allowsDestructiveSchema = false
+        /// Nil for the planned peers.
+        var bootstrap: [String]?
+        var renames = 0
+    }
+
+    private final class State: Sendable { let overrides = Mutex<[Int: Overrides]>([:]) }
+
+    static let databaseName = "state.db"
+
+    private let state = State()
     let root: String
     /// On a memory file system if there is one, so that recording does not slow down the disk.
     let recordings: String
@@ -36,11 +50,14 @@ struct AgentFiles: Sendable {
     }
 
     /// The same as in a simulation, because rules can name hosts.
-    static func hostName(_ node: Int) -> String { "node-\(node)" }
+    func hostName(_ node: Int) -> String {
+        let renames = state.overrides.withLock { $0[node]?.renames ?? 0 }
+        return renames == 0 ? "node-\(node)" : "node-\(node)-\(renames + 1)"
+    }
 
     func folder(_ node: Int) -> String { "\(root)/node-\(node)" }
     func configuration(_ node: Int) -> String { folder(node) + "/config.toml" }
-    func database(_ node: Int) -> String { folder(node) + "/state.db" }
+    func database(_ node: Int) -> String { "\(folder(node))/\(Self.databaseName)" }
     func log(_ node: Int) -> String { folder(node) + "/agent.log" }
     /// Each process of an agent records to its own directory.
     func recording(_ node: Int, process: Int) -> String { "\(recordings)/node-\(node)/\(process)" }
@@ -53,10 +70,14 @@ struct AgentFiles: Sendable {
     func adminSocket(_ node: Int) -> String { "\(recordings)/\(node).sock" }
 
     func write(_ plan: LivePlan, _ addresses: LoopbackPlan) throws(LiveError) {
-        try certificates.make(addresses, expiring: plan.expiring)
+        if let seconds = plan.scenario.node.certificateSeconds {
+            try certificates.foundCluster(addresses, lifetimeSeconds: seconds)
+        } else {
+            try certificates.make(addresses, expiring: plan.expiring)
+        }
         for node in 0..<nodes {
             try writeSchema(plan.files(of: plan.scenario.schema), of: node)
-            try writeConfiguration(of: node, plan, addresses, allowDestructiveSchema: false)
+            try writeConfiguration(of: node, plan, addresses)
             let settings = plan.settings[node].protocolSettings
             if settings != ProtocolSettings() { try Self.write(settings.bytes, to: self.settings(node)) }
         }
@@ -69,15 +90,20 @@ struct AgentFiles: Sendable {
     }
 
     func writeConfiguration(
-        of node: Int, _ plan: LivePlan, _ addresses: LoopbackPlan, allowDestructiveSchema: Bool
+        of node: Int, _ plan: LivePlan, _ addresses: LoopbackPlan, change: (inout Overrides) -> Void = { _ in }
     ) throws(LiveError) {
+        let overrides = state.overrides.withLock { all in
+            change(&all[node, default: Overrides()])
+            return all[node, default: Overrides()]
+        }
         let (machine, availability) = (plan.settings[node].machine, plan.settings[node].availability)
         func seconds(_ duration: Duration) -> Int64 { (duration.milliseconds + 999) / 1_000 }
         let latest = plan.settings[node].latestWriteWins.map(TOMLText.quote).joined(separator: ", ")
         let retention = "drop_retention = \"\(seconds(plan.settings[node].dropRetention))s\""
         let sharing = plan.sharesSchema ? "\nschema = \"shared\"\nconstraints = \"local\"\n\(retention)" : ""
         let consul = machine.isAgent ? "\nconsul.addr = " + TOMLText.quote(addresses.consul(node).description) : ""
-        let bootstrap = plan.contacts[node].map { TOMLText.quote(addresses.advertised($0).description) }.joined(separator: ", ")
+        let peers = overrides.bootstrap ?? plan.contacts[node].map { addresses.advertised($0).description }
+        let bootstrap = peers.map(TOMLText.quote).joined(separator: ", ")
         let region =
             plan.scenario.topology.region(of: node).flatMap { machine.knowsRegion ? "\nregion = " + TOMLText.quote($0.name) : nil } ?? ""
         try Self.write(
@@ -86,10 +112,11 @@ struct AgentFiles: Sendable {
             path = \(TOMLText.quote(database(node)))
             schema_paths = [\(TOMLText.quote(folder(node) + "/schema"))]\(sharing)
             synchronous = \(TOMLText.quote(machine.synchronous.rawValue))
-            allow_destructive_schema = \(allowDestructiveSchema)\(latest.isEmpty ? "" : "\nlatest_write_wins = [\(latest)]")
+            allow_destructive_schema = \(overrides.allowsDestructiveSchema)\(latest.isEmpty ? "" : "\nlatest_write_wins = [\(latest)]")
 
             [api]
             bind_addr = \(TOMLText.quote(addresses.bound(node).description))
+            pg.lease_timeout = "\(max(1, seconds(machine.leaseTimeout)))s"
             pg.addr = \(TOMLText.quote(addresses.postgres(node).description))\(consul)
 
             [admin]
@@ -103,7 +130,7 @@ struct AgentFiles: Sendable {
             external_addr = \(TOMLText.quote(addresses.advertised(node).description))
             bootstrap = [\(bootstrap)]
             cluster_id = 1\(region)
-            host_name = "\(Self.hostName(node))"
+            host_name = "\(hostName(node))"
             ephemeral = \(machine.isEphemeral)
             strict_readiness = \(availability.isStrict)
             isolation_window_secs = \(seconds(availability.isolationWindow))
@@ -111,7 +138,7 @@ struct AgentFiles: Sendable {
             isolation_error_secs = \(seconds(availability.errorTime))
             idle_timeout_secs = \(max(1, machine.idleTimeout.components.seconds))\(machine.isCold ? "\nidle_connections = 0" : "")
 
-            \(certificates.configuration(node))
+            \(certificates.configuration(node, hasSigner: plan.scenario.node.certificateSeconds != nil))
             """, to: configuration(node))
     }
 

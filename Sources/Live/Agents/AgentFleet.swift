@@ -69,6 +69,7 @@ actor AgentFleet {
     var members: [Int] { responsive.filter { !removed.contains($0) } }
 
     func noteRemoval(_ node: Int) { removed.insert(node) }
+    func noteReplacement(_ node: Int) { removed.remove(node) }
 
     /// Waits until all agents have synced, because they refuse DDL and key writes before that. The scenario's links may prevent it, so the
     /// run also begins after a timeout.

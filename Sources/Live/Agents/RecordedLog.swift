@@ -1,10 +1,16 @@
 import PatinaIO
+import PatinaProtocol
+import PatinaSim
 
-/// Locates the event log that an agent process recorded.
+/// Locates the event logs that an agent process recorded.
 enum RecordedLog {
-    /// The only log in a recording directory, or a nonexistent path if there is none.
-    static func find(in folder: String) -> String {
-        let names = (try? Files.list(folder)) ?? []
-        return "\(folder)/\(names.first ?? "no event log")"
+    /// The logs in a recording directory in order, each with the start of the next. There are several if the agent has re-executed itself,
+    /// as a clone does. A directory without a log gives a nonexistent path.
+    static func find(in folder: String) -> [(path: String, ended: Instant?)] {
+        let paths = ((try? Files.list(folder)) ?? []).map { "\(folder)/\($0)" }
+        let logs = paths.compactMap { path in (try? NodeReplay(file: path)).map { (path: path, start: $0.header.start) } }
+            .sorted { $0.start < $1.start }
+        guard !logs.isEmpty else { return [(paths.first ?? "\(folder)/no event log", nil)] }
+        return logs.indices.map { (logs[$0].path, logs.dropFirst($0 + 1).first?.start) }
     }
 }

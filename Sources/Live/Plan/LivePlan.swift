@@ -11,6 +11,7 @@ struct LivePlan: Sendable {
     let processes: [ProcessStep]
     let commands: [CommandStep]
     let workload: [DueTransaction]
+    let subscribers: [Subscriber]
     /// The bootstrap peers of each agent.
     let contacts: [[Int]]
     /// For each agent how far its wall clock is off when it starts, and how many microseconds it gains in a second.
@@ -59,7 +60,9 @@ struct LivePlan: Sendable {
         try Self.validateScenario(scenario)
         faults = FaultPlan(scenario: scenario, random: root.fork("faults"))
         network = NetworkTimeline(faults)
-        let planned = try Self.workload(scenario, faults, root.fork("workload"))
+        let load = WorkloadPlan(scenario: scenario, faults: faults, random: root.fork("workload"))
+        let planned = try Self.transactions(of: load, scenario)
+        subscribers = load.subscribers
         processes = try ProcessStep.all(of: faults, planned, scenario)
         commands = CommandStep.all(of: faults)
         workload = planned.filter { $0.transaction.schema == nil }
@@ -112,8 +115,15 @@ struct LivePlan: Sendable {
         if let fault = scenario.faults.first(where: { $0.values["revoke"] == .word("no") }) {
             throw LiveError("\(file): the agents of a live run use mTLS; remove revoke = \"no\" from fault \"\(fault.id)\"")
         }
-        if let index = scenario.workloads.firstIndex(where: { $0.kind == .subscribe }) {
-            throw LiveError("\(file): live runs do not support subscribers; remove workload \(index + 1)")
+        if let fault = scenario.faults.first(where: { $0.values["loses"] == .word("nothing") }) {
+            throw LiveError(
+                "\(file): live runs do not support loses = \"nothing\" in fault \"\(fault.id)\", because they cannot see what other agents "
+                    + "have; remove it")
+        }
+        if scenario.node.certificateSeconds != nil, scenario.faults.contains(where: { $0.kind == "certificate-expiry" }) {
+            throw LiveError(
+                "\(file): live runs cannot combine certificate-expiry with ca.lifetime, because the agents would renew their certificates "
+                    + "at once; stop the signers for longer than the lifetime instead")
         }
         for fault in scenario.faults {
             guard let kind = FaultKind.named(fault.kind), let reason = kind.notLive else { continue }
@@ -131,8 +141,6 @@ struct LivePlan: Sendable {
                 ("disk.simulated", DiskFault.needsOwnDisk)
             } else if machine.tombstones != .zero || machine.maintenance != MaintenanceConfiguration() {
                 ("disk.tombstone_retention or disk.maintenance_interval", "agents configure it in hours, which is too long for a run")
-            } else if settings.certificateSeconds != nil {
-                ("ca.lifetime", "the agents of a live run have fixed certificates")
             } else if settings.keyRetention != usual.keyRetention {
                 ("db.key_retention", "agents have no such configuration key")
             } else if settings.availability.restartTime != usual.availability.restartTime {
@@ -153,8 +161,8 @@ struct LivePlan: Sendable {
         }
     }
 
-    private static func workload(_ scenario: Scenario, _ faults: FaultPlan, _ random: Random) throws(LiveError) -> [DueTransaction] {
-        var plan = WorkloadPlan(scenario: scenario, faults: faults, random: random)
+    private static func transactions(of load: WorkloadPlan, _ scenario: Scenario) throws(LiveError) -> [DueTransaction] {
+        var plan = load
         var due: [DueTransaction] = []
         while true {
             // The earliest transaction, with ties going to the first source.

@@ -20,6 +20,13 @@ struct ProcessStep: Sendable {
         case reset([Int])
         /// SIGKILL, and the database is deleted.
         case wipe([Int])
+        /// As `wipe`, and the agents' bootstrap lists name only each other.
+        case formCluster([Int])
+        /// Restarts agents with their original bootstrap lists.
+        case mergeCluster([Int])
+        /// SIGKILL, and the database is replaced with a copy of another agent's.
+        case clone([Int], of: Int)
+        case foreignWrite(ForeignWriteAction)
         /// Backs up the database files for a later restore.
         case keepCopy([Int], mark: UInt64)
         /// SIGKILL, and the backup with this mark is restored.
@@ -42,6 +49,8 @@ struct ProcessStep: Sendable {
     /// The time of the step, relative to the start of the run.
     let at: Instant
     let kind: Kind
+    /// The index of the occurrence in the fault plan, if this step begins one.
+    var firing: Int?
 
     /// The steps of all faults of processes, files and clocks, and the schema changes of workloads, in time order.
     ///
@@ -52,9 +61,9 @@ struct ProcessStep: Sendable {
                 ProcessStep(at: due.at, kind: .changeSchema($0.nodes, $0.change.files, allowDestructive: $0.change.allowDestructive))
             }
         }
-        for occurrence in plan.occurrences {
+        for (firing, occurrence) in plan.occurrences.enumerated() {
             let (begin, end) = try kinds(of: occurrence, scenario)
-            if let begin { steps.append(ProcessStep(at: occurrence.start, kind: begin)) }
+            if let begin { steps.append(ProcessStep(at: occurrence.start, kind: begin, firing: firing)) }
             if let end, let time = occurrence.end { steps.append(ProcessStep(at: time, kind: end)) }
         }
         return steps.enumerated().sorted { ($0.element.at, $0.offset) < ($1.element.at, $1.offset) }.map(\.element)
@@ -71,17 +80,23 @@ struct ProcessStep: Sendable {
         case let action as ResetAction: return (.reset(action.nodes), nil)
         case let action as CertificateAction: return (.expireCertificates(action.nodes), .renewCertificates(action.nodes))
         case let action as BackupAction: return (.keepCopy(action.nodes, mark: action.mark), nil)
-        case let action as DiskAction where action.losesNothing:
+        case let action as ForeignWriteAction: return (.foreignWrite(action), nil)
+        case let action as SecondClusterAction: return (nil, .mergeCluster(action.nodes))
+        case let action as UpgradeAction:
+            if action.wire == .own { return (nil, nil) }
             throw LiveError(
-                "\(scenario.file): live runs do not support loses = \"nothing\" in fault "
-                    + "\"\(scenario.faults[occurrence.fault].id)\", because they cannot see what other agents have; remove it")
+                "\(scenario.file): live runs cannot inject rolling-upgrade (fault \"\(scenario.faults[occurrence.fault].id)\") to "
+                    + "\"\(action.wire.rawValue)\": an executable has one wire version; use wire = \"\(WireVersion.own.rawValue)\"")
         case let action as DiskAction:
             switch action.fault {
+            case .wipe where scenario.faults[occurrence.fault].kind == "reused-address":
+                return (.formCluster(action.nodes), .revive(action.nodes))
+            case .clone(let source): return (.clone(action.nodes, of: source), .revive(action.nodes))
             case .wipe: return (.wipe(action.nodes), .revive(action.nodes))
             case .restoreBackup(let reservation):
                 return (.restoreCopy(action.nodes, mark: action.mark, reservation), .revive(action.nodes))
             case .bitFlip(let file, let bits): return (.kill(action.nodes), .damage(action.nodes, file, bits: bits))
-            case .powerLoss, .tornWrite, .errors, .full, .slow, .clone: throw unknown(occurrence, scenario)
+            case .powerLoss, .tornWrite, .errors, .full, .slow: throw unknown(occurrence, scenario)
             }
         case let action as SchemaAction:
             return (.changeSchema(action.nodes, action.change.files, allowDestructive: action.change.allowDestructive), nil)

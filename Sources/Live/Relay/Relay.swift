@@ -31,11 +31,20 @@ final class Relay: @unchecked Sendable {
         var wantsSnapshot = false
         /// The thread is gone.
         var hasEnded = false
+        var guestNode: Int?
+    }
+
+    private struct Route {
+        /// The ends of the link. One is nil for a guest on an unknown node.
+        let from: Int?
+        let to: Int?
+        /// The socket that forwards the datagram.
+        let socket: Int
+        let destination: Address
     }
 
     private struct Held {
-        let from: Int
-        let to: Int
+        let route: Route
         let bytes: [UInt8]
     }
 
@@ -43,6 +52,8 @@ final class Relay: @unchecked Sendable {
     private let nodes: Int
     private let control = Monitor(Control())
     private var sockets: RelaySockets
+    private let socketCount: Int
+    private var guests: RelayGuests
     private var network: Network
     private let timeline: NetworkTimeline
     private var nextChange = 0
@@ -61,13 +72,17 @@ final class Relay: @unchecked Sendable {
     /// Binds the addresses of all agents on a free port.
     ///
     /// - Throws: `LiveError` if there is none.
-    init(nodes: Int, network: Network, timeline: NetworkTimeline, random: Random, stall: Duration = .zero) throws(LiveError) {
+    init(nodes: Int, network: Network, timeline: NetworkTimeline, random: Random, admitsGuests: Bool = false, stall: Duration = .zero)
+        throws(LiveError)
+    {
         self.nodes = nodes
         self.network = network
         self.stall = stall
         self.timeline = timeline
         flips = random
-        (sockets, plan) = try RelaySockets.bind(nodes)
+        socketCount = nodes + (admitsGuests ? RelayGuests.limit : 0)
+        guests = RelayGuests(sockets: nodes..<socketCount)
+        (sockets, plan) = try RelaySockets.bind(socketCount)
         buffer = .allocate(byteCount: 65_536, alignment: 16)
         ancillary = .allocate(byteCount: 256, alignment: 16)
     }
@@ -88,6 +103,9 @@ final class Relay: @unchecked Sendable {
 
     /// Starts the scenario. From then on, faults fire and traffic is counted.
     func begin(at zero: Instant) { control.withLock { $0.zero = zero } }
+
+    /// New enrollment clients use the links of this node. With nil, they bypass all links.
+    func attributeGuests(to node: Int?) { control.withLock { $0.guestNode = node } }
 
     /// The statistics so far. The relay keeps running.
     func snapshot() -> RelayReport {
@@ -134,10 +152,10 @@ final class Relay: @unchecked Sendable {
             if stall > .zero { usleep(UInt32(stall.nanoseconds / 1_000)) }
             sendDue()
             let offset = Monotonic.wallOffset
-            for index in 0..<nodes where sockets.isReadable(index) {
+            for index in 0..<socketCount where sockets.isReadable(index) {
                 for _ in 0..<Bounds.batch {
                     guard let arrival = sockets.receive(at: index, into: buffer, control: ancillary) else { break }
-                    take(arrival, to: index, wallOffset: offset)
+                    take(arrival, at: index, wallOffset: offset)
                 }
                 sendDue()
             }
@@ -149,11 +167,13 @@ final class Relay: @unchecked Sendable {
             let now = Monotonic.now
             guard time <= now.nanoseconds, let (_, datagram) = held.pop() else { return }
             heldBytes -= datagram.bytes.count
-            let outcome = sockets.send(datagram.bytes, from: datagram.from, to: plan.bound(datagram.to))
+            let outcome = sockets.send(datagram.bytes, from: datagram.route.socket, to: datagram.route.destination)
             guard zero != nil else { continue }
             let error = now - Instant(nanoseconds: time)
             report.delayError.record(error)
-            report.passes.record(from: datagram.from, to: datagram.to, at: now, error: error)
+            if let from = datagram.route.from, let to = datagram.route.to {
+                report.passes.record(from: from, to: to, at: now, error: error)
+            }
             switch outcome {
             case .sent:
                 report.delivered += 1
@@ -163,13 +183,21 @@ final class Relay: @unchecked Sendable {
         }
     }
 
-    /// Decides whether and when to deliver a datagram that was sent to agent `to`.
-    private func take(_ arrival: RelaySocket.Arrival, to: Int, wallOffset: Int64) {
-        guard let from = LoopbackPlan.index(ofBound: arrival.from, among: nodes), arrival.fromPort == plan.port, from != to else {
-            count { $0.unroutable += 1 }
-            return
+    private func route(of arrival: RelaySocket.Arrival, at socket: Int) -> Route? {
+        if let from = LoopbackPlan.index(ofBound: arrival.from, among: nodes), arrival.fromPort == plan.port {
+            if socket < nodes { return Route(from: from, to: socket, socket: from, destination: plan.bound(socket)) }
+            return guests[socket].map { Route(from: from, to: $0.node, socket: from, destination: $0.address) }
         }
-        let now = Monotonic.now
+        let sender = Address(ipv4: arrival.from, port: arrival.fromPort)
+        guard socket < nodes, let own = guests.socket(of: sender, node: control.withLock { $0.guestNode }) else { return nil }
+        return Route(from: guests[own]?.node, to: socket, socket: own, destination: plan.bound(socket))
+    }
+
+    /// Decides whether and when to deliver a datagram that has arrived at a socket.
+    private func take(_ arrival: RelaySocket.Arrival, at socket: Int, wallOffset: Int64) {
+        guard let route = route(of: arrival, at: socket), route.from != route.to else { return count { $0.unroutable += 1 } }
+        let (now, bytes) = (Monotonic.now, Array(UnsafeRawBufferPointer(rebasing: buffer[..<arrival.count])))
+        guard let from = route.from, let to = route.to else { return hold(bytes, route, until: now) }
         // A step of the wall clock can make the timestamp arbitrary, so never let it lie in the future.
         let began = min(now, arrival.stamp.map { Instant(nanoseconds: $0 - wallOffset) } ?? now)
         let zero = zero ?? began
@@ -179,13 +207,12 @@ final class Relay: @unchecked Sendable {
         // The scenario's clock stands still until the run begins, so the queues would never drain.
         let departure = self.zero == nil ? scenario : network.queueDatagram(arrival.count, from: from, to: to, at: scenario)
         guard let departure else { return count { $0.queueFull += 1 } }
-        let bytes = Array(UnsafeRawBufferPointer(rebasing: buffer[..<arrival.count]))
         switch network.sendDatagram(bytes.count, from: from, to: to, at: departure) {
-        case .delivered(let at): hold(bytes, from, to, until: zero + (at - .zero))
+        case .delivered(let at): hold(bytes, route, until: zero + (at - .zero))
         case .deliveredTwice(let first, let second):
             count { $0.doubled += 1 }
-            hold(bytes, from, to, until: zero + (first - .zero))
-            hold(bytes, from, to, until: zero + (second - .zero))
+            hold(bytes, route, until: zero + (first - .zero))
+            hold(bytes, route, until: zero + (second - .zero))
         case .lost:
             count {
                 $0.lost += 1
@@ -193,15 +220,15 @@ final class Relay: @unchecked Sendable {
             }
         case .corrupted:
             count { $0.corrupted += 1 }
-            hold(damaged(bytes), from, to, until: began + network.typicalLatency(from: from, to: to))
+            hold(damaged(bytes), route, until: began + network.typicalLatency(from: from, to: to))
         case .queueFull: count { $0.queueFull += 1 }
         }
     }
 
-    private func hold(_ bytes: [UInt8], _ from: Int, _ to: Int, until due: Instant) {
+    private func hold(_ bytes: [UInt8], _ route: Route, until due: Instant) {
         guard held.count < Bounds.heldDatagrams, heldBytes + bytes.count <= Bounds.heldBytes else { return count { $0.overflow += 1 } }
         heldBytes += bytes.count
-        held.push(Held(from: from, to: to, bytes: bytes), at: due.nanoseconds)
+        held.push(Held(route: route, bytes: bytes), at: due.nanoseconds)
     }
 
     /// Applies the network faults that are due.

@@ -20,11 +20,17 @@ final class CommandDriver: Sendable {
     private let files: AgentFiles
     private let addresses: LoopbackPlan
     private let services: [LiveServiceHost]
+    private let subscribers: [LiveSubscriber]
+    private let trust: TrustOperator
     private let record = Mutex(LiveEvidence.Commands())
     /// The number of active faults that keep each table paused.
     private let pauses = Mutex<[String: Int]>([:])
 
-    init(plan: LivePlan, fleet: AgentFleet, files: AgentFiles, addresses: LoopbackPlan, services: [LiveServiceHost]) {
+    init(
+        plan: LivePlan, fleet: AgentFleet, files: AgentFiles, addresses: LoopbackPlan, services: [LiveServiceHost],
+        subscribers: [LiveSubscriber], trust: TrustOperator
+    ) {
+        (self.subscribers, self.trust) = (subscribers, trust)
         (self.plan, self.fleet, self.files, self.addresses, self.services) = (plan, fleet, files, addresses, services)
     }
 
@@ -41,7 +47,7 @@ final class CommandDriver: Sendable {
                     var reported: Set<String> = []
                     for step in steps {
                         do { try await Monotonic.sleep(until: zero + (step.at - .zero)) } catch { return }
-                        guard let error = await self.attempt(step) else { continue }
+                        guard let error = await self.attempt(step, zero: zero, warn: warn) else { continue }
                         let id = self.plan.scenario.faults[self.plan.faults.occurrences[step.firing].fault].id
                         if reported.insert(id).inserted { warn("a request of fault \"\(id)\" failed: \(error)") }
                     }
@@ -50,10 +56,10 @@ final class CommandDriver: Sendable {
         }
     }
 
-    private func attempt(_ step: CommandStep) async -> (any Error)? {
+    private func attempt(_ step: CommandStep, zero: Instant, warn: @Sendable (String) -> Void) async -> (any Error)? {
         do {
-            try await perform(step)
-            record.withLock { $0.failures[step.firing] = nil }
+            try await perform(step, zero: zero, warn: warn)
+            if !step.isEnd { record.withLock { $0.failures[step.firing] = nil } }
             return nil
         } catch {
             // A firing has had an effect once any of its requests has succeeded.
@@ -62,19 +68,29 @@ final class CommandDriver: Sendable {
         }
     }
 
-    private func perform(_ step: CommandStep) async throws {
+    private func perform(_ step: CommandStep, zero: Instant, warn: @Sendable (String) -> Void) async throws {
+        let isEnd = step.isEnd
         switch step.kind {
         case .migrate(let action, let node):
             try await write(at: node) { try await migrate(action, at: node, mark: step.firing * plan.nodes + node) }
         case .command(let action, let node):
             try await write(at: node) { try await send(action, to: node, mark: step.firing * plan.nodes + node) }
-        case .service(let action, let node, let isEnd):
+        case .service(let action, let node):
             // A backend fails whether or not its agent is running.
             if case .fail = action.change { return try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
             try await write(at: node) { try await services[node].perform(action, firing: step.firing, isEnd: isEnd) }
         case .remove(let action, let node): try await remove(node, action)
-        case .pause(let action, false): try await pause(action)
-        case .pause(let action, true): for table in action.tables { try await resume(table, preferring: action.resumers) }
+        case .pause(let action) where !isEnd: try await pause(action)
+        case .pause(let action): for table in action.tables { try await resume(table, preferring: action.resumers) }
+        case .trust(let command, let authors): try await trust.perform(command, at: try await firstMember(of: authors))
+        case .join(_, let node) where isEnd: try await trust.endJoin(node, firing: step.firing)
+        case .join(let action, let node):
+            let end = plan.faults.occurrences[step.firing].end ?? .zero + plan.scenario.duration
+            try await trust.join(node, reusesName: action.reusesName, firing: step.firing, until: zero + (end - .zero), warn: warn)
+        case .subscribers(let nodes, let disconnects):
+            let clients = subscribers.filter { nodes.contains($0.subscriber.node) }
+            guard !clients.isEmpty else { throw LiveError("no client subscribes at its nodes") }
+            for client in clients { await client.setFault(disconnects: disconnects, isEnd: isEnd) }
         }
     }
 
@@ -166,7 +182,7 @@ final class CommandDriver: Sendable {
     private func remove(_ node: Int, _ action: RemovalAction) async throws {
         // A host removes itself only if the scenario leaves no other choice.
         let author = try await firstMember(of: action.authors.filter { action.authors == action.nodes || !action.nodes.contains($0) })
-        let (name, sent) = (AgentFiles.hostName(node), Monotonic.now)
+        let (name, sent) = (files.hostName(node), Monotonic.now)
         switch action.manner {
         case .forget: _ = try await admin(author).send(.host(.forget(name: name, prunes: false)))
         case .remove:

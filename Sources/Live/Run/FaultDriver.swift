@@ -1,5 +1,6 @@
 import PatinaAgent
 import PatinaProtocol
+import PatinaSim
 
 /// Injects the planned process, disk and clock faults of a live run at their scheduled times. The `Relay` injects network faults.
 struct FaultDriver: Sendable {
@@ -9,18 +10,25 @@ struct FaultDriver: Sendable {
     let addresses: LoopbackPlan
     let clocks: AgentClocks
 
+    struct Result: Sendable {
+        /// The largest delay in injecting a fault.
+        var lateness = Duration.zero
+        /// Why a firing had no effect, by its index in the fault plan.
+        var failures: [Int: String] = [:]
+    }
+
     /// Runs until the last fault, or until the task is cancelled.
-    ///
-    /// - Returns: the largest delay in injecting a fault.
-    func run(zero: Instant) async throws -> Duration {
-        var latest: Duration = .zero
+    func run(zero: Instant) async throws -> Result {
+        var result = Result()
+        for firing in plan.processes.compactMap(\.firing) { result.failures[firing] = "the run ended before it could be injected" }
         for step in plan.processes {
             let due = zero + (step.at - .zero)
-            try await Monotonic.sleep(until: due)
-            latest = max(latest, Monotonic.now - due)
-            try await perform(step)
+            do { try await Monotonic.sleep(until: due) } catch { break }
+            result.lateness = max(result.lateness, Monotonic.now - due)
+            let failure = try await perform(step)
+            if let firing = step.firing { result.failures[firing] = failure }
         }
-        return latest
+        return result
     }
 
     /// Kills a process, changes its files, and starts a new process.
@@ -30,7 +38,8 @@ struct FaultDriver: Sendable {
         try await fleet.revive(node)
     }
 
-    private func perform(_ step: ProcessStep) async throws {
+    /// Returns why the step had no effect, if that is known.
+    private func perform(_ step: ProcessStep) async throws -> String? {
         switch step.kind {
         case .kill(let nodes): for node in nodes { await fleet.kill(node) }
         case .revive(let nodes): for node in nodes { try await fleet.revive(node) }
@@ -42,6 +51,29 @@ struct FaultDriver: Sendable {
                 await fleet.kill(node)
                 files.disk.wipe(node)
             }
+        case .formCluster(let nodes):
+            for node in nodes {
+                await fleet.kill(node)
+                files.disk.erase(node)
+                let peers = nodes.filter { $0 != node }.map { addresses.advertised($0).description }
+                try files.writeConfiguration(of: node, plan, addresses) { $0.bootstrap = peers }
+            }
+        case .mergeCluster(let nodes):
+            for node in nodes {
+                try await restart(node) { () throws(LiveError) in
+                    try files.writeConfiguration(of: node, plan, addresses) { $0.bootstrap = nil }
+                }
+            }
+        case .clone(let nodes, let source):
+            for node in nodes {
+                await fleet.kill(node)
+                try await fleet.whileStopped(source) { [disk = files.disk] () throws(LiveError) in try disk.clone(source, onto: node) }
+            }
+        case .foreignWrite(let action):
+            guard let table = plan.scenario.writtenTables.first else { return "no workload writes to a table" }
+            var random = Random(seed: plan.seed).fork("rows \(step.at)")
+            let changed = action.nodes.filter { files.disk.write(action, to: table, at: $0, using: &random) }
+            if changed.isEmpty { return "it could change no row of \(table.name)" }
         case .slowDown(let nodes, let time): for node in nodes { await fleet.slowDown(node, by: time) }
         case .speedUp(let nodes, let time): for node in nodes { await fleet.speedUp(node, by: time) }
         case .reset(let nodes):
@@ -77,7 +109,7 @@ struct FaultDriver: Sendable {
         case .changeSchema(let nodes, let schema, let allowDestructive):
             for node in nodes {
                 try files.writeSchema(plan.files(of: schema), of: node)
-                try files.writeConfiguration(of: node, plan, addresses, allowDestructiveSchema: allowDestructive)
+                try files.writeConfiguration(of: node, plan, addresses) { $0.allowsDestructiveSchema = allowDestructive }
                 // An agent that is down reads the files when it starts.
                 guard await fleet.responsive.contains(node) else { continue }
                 do throws(AdminClient.Failure) {
@@ -88,5 +120,6 @@ struct FaultDriver: Sendable {
                 }
             }
         }
+        return nil
     }
 }

@@ -18,13 +18,14 @@ struct LiveRun: Sendable {
         let incidents: [String]
         let workload: WorkloadDriver.Result
         let commands: LiveEvidence.Commands
+        let trust: LiveEvidence.Trust
+        let subscriptions: [LiveEvidence.Subscription]
         let rules: SQLCheckTracker
         /// What the tables held at the end, by agent; nil for one that was not running.
         let tables: [TableDump?]
         /// What the verification of each database found after the agents had ended; nil where it was not made.
         let verification: [[String]?]
-        /// The largest delay in injecting a process fault.
-        let faultLateness: Duration
+        let faults: FaultDriver.Result
         /// The utilisation of the run's CPUs by all processes, or nil if the system does not report it.
         let busyShare: Double?
     }
@@ -46,7 +47,7 @@ struct LiveRun: Sendable {
         do {
             let relay = try Relay(
                 nodes: plan.nodes, network: plan.makeNetwork(), timeline: plan.network, random: Random(seed: plan.seed).fork("flips"),
-                stall: stall)
+                admitsGuests: plan.scenario.node.certificateSeconds != nil, stall: stall)
             let fleet = AgentFleet(executable: executable, files: files, addresses: relay.plan, builtInTables: plan.tablesCreatedByWrite)
             relay.start()
             do {
@@ -84,12 +85,17 @@ struct LiveRun: Sendable {
         // The instances must stay healthy until the last rule has run and the tables have been read.
         let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
         defer { for application in applications { application.cancel() } }
-        let commands = CommandDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, services: services)
+        let subscribers = plan.subscribers.map { LiveSubscriber($0, addresses: relay.plan) }
+        let readers = subscribers.map { client in Task { try await client.run(zero: zero, end: end) } }
+        defer { for reader in readers { reader.cancel() } }
+        let trust = TrustOperator(plan: plan, executable: executable, fleet: fleet, files: files, relay: relay)
+        let commands = CommandDriver(
+            plan: plan, fleet: fleet, files: files, addresses: relay.plan, services: services, subscribers: subscribers, trust: trust)
         let clients = (0..<plan.nodes).map { SQLClient(node: $0, addresses: relay.plan, dialect: plan.scenario.dialect) }
         let workload = WorkloadDriver(scenario: plan.scenario, clients: clients, services: services, clocks: clocks)
         let rules = SQLCheckDriver(plan: plan, fleet: fleet, clients: clients)
         let driver = FaultDriver(plan: plan, fleet: fleet, files: files, addresses: relay.plan, clocks: clocks)
-        let lateness = try await withThrowingTaskGroup(of: Duration?.self) { group in
+        let faults = try await withThrowingTaskGroup(of: FaultDriver.Result?.self) { group in
             group.addTask { try await driver.run(zero: zero) }
             group.addTask {
                 await workload.run(plan.workload, zero: zero)
@@ -111,31 +117,41 @@ struct LiveRun: Sendable {
                 try await report(until: end, zero: zero, fleet, workload)
                 return nil
             }
-            var latest: Duration = .zero
+            var faults = FaultDriver.Result()
             try await Monotonic.sleep(until: end)
             group.cancelAll()
             while let result = await group.nextResult() {
                 switch result {
-                case .success(let lateness): latest = max(latest, lateness ?? .zero)
+                case .success(let injected): faults = injected ?? faults
                 case .failure(let error) where error is CancellationError: break
                 case .failure(let error): throw error
                 }
             }
             try Task.checkCancellation()
-            return latest
+            return faults
         }
         let busy = before.flatMap { start in ProcessorTime.now.flatMap { $0.busyShare(since: start) } }
         let relayed = relay.snapshot()
         progress("reading the tables")
-        await rules.ask(at: .zero + plan.scenario.duration, isEnd: true)
+        await rules.finish()
         let tables = await TableDump.all(plan, files, relay.plan, running: await fleet.members)
+        for reader in readers { try await reader.value }
+        let subscriptions = try await finish(subscribers, running: await fleet.members)
         let broken = await fleet.broken
         await fleet.stop(gracefully: true)
         _ = relay.stop()
         return Evidence(
             plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents,
-            incidents: await fleet.incidents, workload: workload.results, commands: commands.results, rules: rules.board, tables: tables,
-            verification: verified(files, except: broken), faultLateness: lateness, busyShare: busy)
+            incidents: await fleet.incidents, workload: workload.results, commands: commands.results, trust: await trust.results,
+            subscriptions: subscriptions, rules: rules.board, tables: tables,
+            verification: verified(files, except: broken), faults: faults, busyShare: busy)
+    }
+
+    private func finish(_ subscribers: [LiveSubscriber], running: [Int]) async throws -> [LiveEvidence.Subscription] {
+        try await withThrowingTaskGroup(of: LiveEvidence.Subscription.self) { group in
+            for client in subscribers { group.addTask { try await client.finish(compares: running.contains(client.subscriber.node)) } }
+            return try await group.reduce(into: []) { $0.append($1) }
+        }
     }
 
     /// Verifies each database as `patina db verify` would.

@@ -10,8 +10,11 @@ final class SQLCheckDriver: Sendable {
         /// The query timeouts during the run and at its end.
         static let answer: Duration = .seconds(2)
         static let lastAnswer: Duration = .seconds(30)
+        /// The timeout just before a rule's window opens or closes.
+        static let shortestAnswer: Duration = .milliseconds(500)
     }
 
+    private let end: Instant
     private let fleet: AgentFleet
     private let clients: [SQLClient]
     /// Recognises errors that are caused by a schema rollout in progress.
@@ -21,6 +24,7 @@ final class SQLCheckDriver: Sendable {
     init(plan: LivePlan, fleet: AgentFleet, clients: [SQLClient]) {
         self.fleet = fleet
         self.clients = clients
+        end = .zero + plan.scenario.duration
         tally = SQLWorkloadTally(plan.scenario)
         state = Mutex(SQLCheckTracker(scenario: plan.scenario, faults: plan.faults))
     }
@@ -33,36 +37,45 @@ final class SQLCheckDriver: Sendable {
         guard !moments.isEmpty else { return }
         while true {
             let now = Instant.zero + (Monotonic.now - zero)
-            await ask(at: now, isEnd: false)
-            let next = min(now + Bounds.pause, moments.first { $0 > now } ?? now + Bounds.pause)
-            try await Monotonic.sleep(until: zero + (next - .zero))
+            // `finish` runs the last round.
+            guard now < end else { return }
+            let moment = moments.first { $0 > now } ?? end
+            // A slow agent must not delay the round at a deadline, which would extend the rule's window.
+            await ask(at: now, isEnd: false, timeout: max(Bounds.shortestAnswer, min(Bounds.answer, moment - now)))
+            try await Monotonic.sleep(until: zero + (min(now + Bounds.pause, moment) - .zero))
         }
     }
 
-    /// Runs one round. The nodes are queried concurrently, so that their results are from nearly the same moment.
-    func ask(at now: Instant, isEnd: Bool) async {
-        for (rule, question, nodes) in board.due(at: now, isEnd: isEnd) {
-            let responsive = await fleet.members
-            await withTaskGroup(of: Void.self) { group in
+    func finish() async { await ask(at: end, isEnd: true, timeout: Bounds.lastAnswer) }
+
+    /// Runs one round. All queries are concurrent, so that their results are from nearly the same moment.
+    private func ask(at now: Instant, isEnd: Bool, timeout: Duration) async {
+        let due = board.due(at: now, isEnd: isEnd)
+        await withDiscardingTaskGroup { group in
+            for (rule, question, nodes) in due {
                 for node in nodes {
                     group.addTask {
-                        let reply = responsive.contains(node) ? await self.reply(to: question, of: node, isEnd: isEnd) : .silence
+                        let reply = await self.reply(to: question, of: node, timeout: timeout, retries: isEnd)
                         self.state.withLock { $0.record(reply, of: node, to: rule) }
                     }
                 }
             }
-            // A cancelled round is incomplete.
-            guard !Task.isCancelled else { return }
-            state.withLock { $0.evaluate(rule, at: now) }
         }
+        // A cancelled round is incomplete.
+        guard !Task.isCancelled else { return }
+        state.withLock { for entry in due { $0.evaluate(entry.rule, at: now) } }
     }
 
-    private func reply(to question: Statement, of node: Int, isEnd: Bool) async -> SQLCheckTracker.Reply {
-        do throws(RequestError) {
-            return .rows(try await clients[node].query(question, timeout: isEnd ? Bounds.lastAnswer : Bounds.answer))
-        } catch {
-            guard case .rejected(let failure) = error else { return .unable("\(error)") }
-            return tally.reply(to: failure)
+    private func reply(to question: Statement, of node: Int, timeout: Duration, retries: Bool) async -> SQLCheckTracker.Reply {
+        let deadline = Monotonic.now + timeout
+        while await fleet.members.contains(node) {
+            do throws(RequestError) { return .rows(try await clients[node].query(question, timeout: timeout)) } catch {
+                if case .rejected(let failure) = error, failure.kind != .temporary { return tally.reply(to: failure) }
+                if retries, Monotonic.now < deadline, (try? await Task.sleep(for: Bounds.pause)) != nil { continue }
+                // A fault may have stopped the agent meanwhile.
+                return await fleet.members.contains(node) ? .unresponsive("\(error)") : .silence
+            }
         }
+        return .silence
     }
 }

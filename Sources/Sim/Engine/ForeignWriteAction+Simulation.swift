@@ -16,12 +16,17 @@ extension ForeignWriteAction: SimulatedFault {
                 continue
             }
             defer { connection.close() }
-            let database = connection.handle
-            // Disabling triggers disables the guards.
-            _ = patina_sqlite3_db_config_flag(database, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
-            for _ in 0..<rows { sqlite3_exec(database, statement(table, UInt64(host.diskRandom.below(1 << 30))), nil, nil, nil) }
-            if sqlite3_total_changes(database) > 0 { simulation.faultEffects.mark(firing) }
+            if apply(to: table, through: connection, using: &host.diskRandom) { simulation.faultEffects.mark(firing) }
         }
+    }
+
+    /// Returns whether a row has changed.
+    package func apply(to table: WorkloadTable, through connection: Connection, using random: inout Random) -> Bool {
+        let database = connection.handle
+        // Disabling triggers disables the guards.
+        _ = patina_sqlite3_db_config_flag(database, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
+        for _ in 0..<rows { sqlite3_exec(database, statement(table, UInt64(random.below(1 << 30))), nil, nil, nil) }
+        return sqlite3_total_changes(database) > 0
     }
 
     private func statement(_ table: WorkloadTable, _ number: UInt64) -> String {

@@ -37,8 +37,12 @@ extension SecondClusterAction: SimulatedFault {
         // Contact through a bootstrap list is meant to join the clusters.
         let first = simulation.hosts.filter { !nodes.contains($0.index) }
         guard !first.contains(where: { host in second.contains { host.bootstrap.contains($0.address) } }) else { return nil }
-        let actors = second.map(\.identity)
-        for host in simulation.hosts {
+        return crossing(among: simulation.hosts)
+    }
+
+    package func crossing(among hosts: [some ObservedNode]) -> String? {
+        let actors = nodes.map { hosts[$0].identity }
+        for host in hosts {
             let isSecond = nodes.contains(host.index)
             if let other = host.members.first(where: { actors.contains($0.record.actor) != isSecond }) {
                 return "node:\(host.index) has a member of the other cluster, at \(other.record.address)"

@@ -33,6 +33,7 @@ extension LiveEvaluator {
         excludeRemovedAgents()
         referee.finish(self)
         checkBookkeeping()
+        for problem in evidence.subscriptions.compactMap(\.problem) { referee.checks.violated(.eventsMatchQuery, at: now, problem) }
         let metrics = referee.metrics
         let numbers =
             ReportMetrics.all.filter { !ReportMetrics.onlySimulated.contains($0.name) }
@@ -41,6 +42,7 @@ extension LiveEvaluator {
         let extended = referee.checks.results(metrics: numbers)
         var results = Array(extended.prefix(scenario.checks.count))
         for index in results.indices {
+            if scenario.checks[index] == .always(.eventsMatchQuery), results[index].valid { results[index].detail = subscriptionSummary }
             guard let reason = unevaluated(scenario.checks[index]) else { continue }
             results[index].isJudged = false
             results[index].valid = true
@@ -50,6 +52,7 @@ extension LiveEvaluator {
         let uncertain = errorAnalysis.uncertain(
             results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
         for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
+        results += separations
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
         results += ownChecks() + idleFaults() + failedWorkloads()
@@ -90,10 +93,9 @@ extension LiveEvaluator {
 
     /// The final checks concern the members, which need only those writes of a removed host that one of them has.
     private func excludeRemovedAgents() {
-        let removed = agents.filter(\.isRemoved)
-        for agent in removed { agent.process = nil }
-        for agent in removed {
-            for actor in agent.actors {
+        for agent in agents where agent.isRemoved { agent.process = nil }
+        for agent in agents {
+            for actor in agent.isRemoved ? agent.actors : agent.replacedActors {
                 var kept = IntervalSet()
                 for member in agents { kept.insert(member.ledger?[actor]?.complete ?? IntervalSet()) }
                 referee.acknowledged.require(only: kept, of: writer(actor, at: agent.index))
@@ -101,7 +103,7 @@ extension LiveEvaluator {
         }
     }
 
-    /// Only requests have observed effects in a live run. Other faults are judged by their plan.
+    /// A firing counts as effective unless its driver has reported a failure.
     private func idleFaults() -> [SimulationReport.CheckResult] {
         var marks = FaultEffects()
         for firing in evidence.faults.occurrences.indices {
@@ -147,6 +149,13 @@ extension LiveEvaluator {
         }
     }
 
+    private var subscriptionSummary: String {
+        let clients = evidence.subscriptions
+        func total(_ count: (LiveEvidence.Subscription) -> Int) -> Int { clients.map(count).reduce(0, +) }
+        return "\(clients.count(where: \.isCompared)) of \(clients.count) clients compared, after \(total(\.changes)) changes, "
+            + "\(total(\.interruptions)) interruptions and \(total(\.restarts)) restarts"
+    }
+
     /// Why a check cannot be evaluated in a live run, or nil if it can.
     private func unevaluated(_ check: Check) -> String? {
         switch check {
@@ -156,6 +165,8 @@ extension LiveEvaluator {
         case .always(.confirmedIsHeld): "an agent's store cannot be inspected at the time of a confirmation"
         case .always(.noVersionFromNowhere): "the versions that an agent assigned are known only from its own event log"
         case .always(.bookkeepingMatchesRows) where evidence.verification.allSatisfy { $0 == nil }: "no database was verified"
+        case .always(.eventsMatchQuery) where !evidence.subscriptions.contains { $0.isCompared || $0.problem != nil }:
+            "no client subscribes to a query on an agent that is running at the end"
         case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"
         case .metric(let name, _, _) where evidence.measurements.contains { $0.name == name }: nil
         case .metric(let name, _, _) where ReportMetrics.onlySimulated.contains(name): "live runs do not measure \(name)"

@@ -15,6 +15,7 @@ package final class LiveEvaluator: ClusterView {
         case pauseBegins(node: Int)
         case pauseEnds(node: Int)
         case removed(node: Int)
+        case replaced(node: Int)
         case faultStarts(Int)
         case faultEnds(Int)
         case network(change: Int)
@@ -31,6 +32,12 @@ package final class LiveEvaluator: ClusterView {
     var processes: [RecordedProcess] = []
     var agents: [RecordedAgent]
     var agentOf: [ActorID: Int] = [:]
+    /// The actors that both an agent and its clone have used.
+    private var sharedActors: Set<ActorID> = []
+    /// The first member that each actor met.
+    private var firstPeers: [ActorID: ActorID] = [:]
+    /// A result for each firing of `reused-address` that has ended.
+    private(set) var separations: [SimulationReport.CheckResult] = []
     private(set) var nodeOf: [Address: Int] = [:]
     let referee: Referee
     let timeline: NetworkTimeline
@@ -81,9 +88,13 @@ package final class LiveEvaluator: ClusterView {
                 continue
             }
             let opened = processes[processes.count - 1]
-            agentOf[opened.actor] = opened.node
             nodeOf[opened.address] = opened.node
             if agents[opened.node].actors.last != opened.actor { agents[opened.node].actors.append(opened.actor) }
+        }
+        // An actor belongs to the agent that used it first.
+        for process in processes.sorted(by: { ($0.start, $0.node) < ($1.start, $1.node) }) {
+            let owner = agentOf[process.actor] ?? process.node
+            if owner == process.node { agentOf[process.actor] = owner } else { sharedActors.insert(process.actor) }
         }
     }
 
@@ -97,6 +108,7 @@ package final class LiveEvaluator: ClusterView {
             if let to = pause.to { heap.push(.pauseEnds(node: pause.node), at: time(to).nanoseconds) }
         }
         for removal in evidence.commands.removals { heap.push(.removed(node: removal.node), at: time(removal.time.lowerBound).nanoseconds) }
+        for join in evidence.trust.joins { heap.push(.replaced(node: join.node), at: time(join.time.upperBound).nanoseconds) }
         for write in evidence.commands.writes {
             let (sent, answered) = (time(write.time.lowerBound).nanoseconds, time(write.time.upperBound).nanoseconds)
             agents[write.node].writing.insert(UInt64(clamping: sent)...UInt64(clamping: answered))
@@ -148,12 +160,19 @@ package final class LiveEvaluator: ClusterView {
         case .removed(let node):
             agents[node].isRemoved = true
             referee.renumbered(agents[node].identity, above: 0, in: self)
+        case .replaced(let node):
+            let agent = agents[node]
+            if agent.isRemoved, let last = agent.actors.lastIndex(of: agent.identity) {
+                agent.replacedActors = Array(agent.actors[...last])
+            }
+            agent.isRemoved = false
         case .faultStarts(let index):
             activeFaults += 1
             referee.faultStarted(index, at: now)
         case .faultEnds(let index):
             (activeFaults, lastFaultEnd) = (activeFaults - 1, now)
             referee.faultEnded(index, at: now)
+            if let action = evidence.faults.occurrences[index].action as? SecondClusterAction { checkSeparation(action) }
             startsAgain(after: evidence.faults.occurrences[index])
         case .network(let change):
             network.apply(change, of: timeline)
@@ -203,6 +222,7 @@ package final class LiveEvaluator: ClusterView {
     private func noticed(_ notice: Notice, at agent: RecordedAgent, delayedBy delay: Duration) {
         let (all, undisturbed) = (referee.metrics.propagation.count, referee.metrics.undisturbed.count)
         referee.noticed(notice, at: agent, in: self)
+        if case .memberUp(let peer) = notice, firstPeers[agent.identity] == nil { firstPeers[agent.identity] = peer.actor }
         guard referee.metrics.propagation.count > all, case .versionApplied(let actor, let version) = notice, let origin = agentOf[actor],
             let start = referee.metrics.acknowledgement(of: version, by: origin)
         else { return }
@@ -212,6 +232,11 @@ package final class LiveEvaluator: ClusterView {
     }
 
     private func processStarts(_ process: RecordedProcess, _ agent: RecordedAgent) {
+        if let former = agent.lastActor, former != process.actor, isShared(former), !isShared(process.actor) {
+            // A clone has given up its actor ID. Its writes are still required, but under new version numbers.
+            referee.acknowledged.renumbered(host: writer(former, at: agent.index), above: 0)
+            referee.renumbered(former, above: 0, in: self)
+        }
         agent.process = process
         agent.isStarting = false
         agent.upSince = now
@@ -234,12 +259,26 @@ package final class LiveEvaluator: ClusterView {
         }
     }
 
+    /// Two clusters may join through a bootstrap list, or through a new node that the first calls before it has met a peer.
+    private func checkSeparation(_ action: SecondClusterAction) {
+        let actors = action.nodes.map { agents[$0].identity }
+        let isListed = evidence.contacts.enumerated().contains { !action.nodes.contains($0) && $1.contains(where: action.nodes.contains) }
+        var result = SimulationReport.CheckResult(
+            name: SimulationReport.separationCheck, valid: true, detail: "nothing had crossed at \(now)")
+        if isListed || !actors.allSatisfy({ firstPeers[$0].map(actors.contains) == true }) {
+            let reason = isListed ? "a bootstrap list joins the clusters" : "the new nodes did not form a cluster before they were called"
+            (result.isJudged, result.detail) = (false, "not evaluated: \(reason)")
+        } else if let crossing = action.crossing(among: agents) {
+            (result.valid, result.detail) = (false, crossing)
+        }
+        separations.append(result)
+    }
+
     // MARK: What the referee sees
 
     package var observed: [RecordedAgent] { agents }
     package func node(of actor: ActorID) -> Int? { agentOf[actor] }
-    /// No fault clones a real agent.
-    package func isShared(_ actor: ActorID) -> Bool { false }
+    package func isShared(_ actor: ActorID) -> Bool { sharedActors.contains(actor) }
     package func schedulePoll(at time: Instant) { heap.push(.poll, at: time.nanoseconds) }
 
     package func wasWhole(between left: Int, and right: Int, since start: Instant) -> Bool {

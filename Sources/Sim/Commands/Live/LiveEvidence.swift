@@ -24,6 +24,10 @@ package struct LiveEvidence: Sendable {
     /// Each agent's tables at the end, or nil if it was not running.
     package var tables: [Tables?] = []
     package var commands = Commands()
+    package var trust = Trust()
+    package var subscriptions: [Subscription] = []
+    /// The bootstrap peers of each agent.
+    package var contacts: [[Int]] = []
     /// The problems found by verifying each agent's database after the run, or nil if it was not verified.
     package var verification: [[String]?] = []
     /// The agents' results for the SQL checks, and the outcomes of the `sql` workloads.
@@ -39,7 +43,7 @@ package struct LiveEvidence: Sendable {
     package var incidents: [String] = []
     /// Metrics that only live runs have. The report lists them last.
     package var measurements: [SimulationReport.Metric] = []
-    /// The one metric of simulated hosts that real agents also report, if their schema is shared.
+    /// A metric of simulated hosts that real agents also report, if their schema is shared.
     package static let unseenWrites = "host.unseen_writes"
 
     package init(scenario: Scenario, seed: UInt64, faults: FaultPlan, zero: Instant) {
@@ -103,6 +107,36 @@ package struct LiveEvidence: Sendable {
         package var failures: [Int: String] = [:]
         /// The same for a workload of keys or services, by its index in the scenario.
         package var failedWorkloads: [Int: String] = [:]
+
+        package init() {}
+    }
+
+    /// What became of the commands about the cluster's CA.
+    package struct Trust: Sendable {
+        package var joins: [Request] = []
+        package var refusedJoins = 0
+        package var rotations = 0
+
+        package init() {}
+
+        /// They have the same names as in a simulation.
+        package var metrics: [SimulationReport.Metric] {
+            [("host.rotations", rotations), ("host.joins", joins.count), ("host.refused_joins", refusedJoins)].map {
+                SimulationReport.Metric(name: $0, value: Double($1))
+            }
+        }
+    }
+
+    /// What one client of a `subscribe` workload saw.
+    package struct Subscription: Sendable {
+        package var changes = 0
+        /// How often a fault stopped it from reading.
+        package var interruptions = 0
+        /// How often it could not resume, and received all rows again.
+        package var restarts = 0
+        /// True if its rows were equal to the query's result at the end.
+        package var isCompared = false
+        package var problem: String?
 
         package init() {}
     }

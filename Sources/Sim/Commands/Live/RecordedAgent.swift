@@ -4,9 +4,10 @@ import PatinaSimEngine
 /// The state of one agent across all of its processes, reconstructed from the event logs of a live run.
 package final class RecordedAgent: ObservedNode {
     package let index: Int
-    var process: RecordedProcess? { didSet { lastProcess = process?.number ?? lastProcess } }
+    var process: RecordedProcess? { didSet { if let process { (lastProcess, lastActor) = (process.number, process.actor) } } }
     /// The number of its newest process so far.
     private(set) var lastProcess = 0
+    private(set) var lastActor: ActorID?
     package var upSince = Instant.zero
     var pausedBy = 0
     package var lastStalled = Instant(nanoseconds: -1)
@@ -14,6 +15,8 @@ package final class RecordedAgent: ObservedNode {
     var actors: [ActorID] = []
 
     package var isRemoved = false
+    /// The actors of removed machines that a new one has replaced.
+    var replacedActors: [ActorID] = []
     /// The nanoseconds of the run during which it was serving one of `LiveEvidence.Commands.writes`.
     var writing = IntervalSet()
 
@@ -24,7 +27,7 @@ package final class RecordedAgent: ObservedNode {
     /// When the agent's last process ended.
     var downSince = Instant.zero
     package var processID: Int { process?.number ?? 0 }
-    package var identity: ActorID { process?.actor ?? actors.last ?? ActorID(high: 0, low: 0) }
+    package var identity: ActorID { lastActor ?? actors.first ?? ActorID(high: 0, low: 0) }
     /// The disks of a live run are the machine's own.
     package var hasLostData: Bool { false }
     package var isStalled: Bool { pausedBy > 0 }

@@ -39,6 +39,7 @@ final class RecordedProcess {
     }
 
     var steps: UInt64 { replay.steps }
+    var start: Instant { replay.header.start }
     /// The advertised address.
     var address: Address { replay.header.configuration.address }
     var generation: UInt64 { replay.header.configuration.generation }

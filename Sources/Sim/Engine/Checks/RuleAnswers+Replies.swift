@@ -29,7 +29,7 @@ extension RuleAnswers {
             var key = ReplyKey()
             switch replies[node] {
             case .rows(let answer): key.answer = answer
-            case .failure(let reason), .unable(let reason), .mismatch(let reason): key.failure = reason
+            case .failure(let reason), .unable(let reason), .mismatch(let reason), .unresponsive(let reason): key.failure = reason
             case .silence: break
             }
             if let answer = key.answer { answers.append((node, answer)) }

@@ -18,6 +18,8 @@ package struct SQLCheckTracker: Sendable {
         case unable(String)
         /// The node's shared schema lacks a table or column of the query.
         case mismatch(String)
+        /// A real agent is running, but timed out or refused the query for the moment. Nothing is known about its rows.
+        case unresponsive(String)
     }
 
     private struct Entry {
@@ -38,6 +40,29 @@ package struct SQLCheckTracker: Sendable {
         var facts: FailureFacts?
         /// Why a node was last unable to answer.
         var obstacle: String?
+        /// By node, since when it has been unresponsive.
+        var unresponsiveSince: [Int: Instant] = [:]
+        /// The number of evaluations that lacked the rows of an unresponsive node.
+        var partialEvaluations = 0
+        /// Why such a node keeps the rule from passing. A violation on another node still fails it.
+        var doubt: String?
+
+        /// Notes which nodes are unresponsive now, and returns the one that has been so for longest.
+        mutating func longestOutage(at now: Instant) -> (length: Duration, text: String)? {
+            var longest: (length: Duration, text: String)?
+            for node in nodes {
+                guard case .unresponsive(let reason) = replies[node] else {
+                    if !unresponsiveSince.isEmpty { unresponsiveSince[node] = nil }
+                    continue
+                }
+                let since = unresponsiveSince[node] ?? now
+                unresponsiveSince[node] = since
+                if now - since >= longest?.length ?? .zero {
+                    longest = (now - since, "node:\(node) did not answer from \(since): \(reason)")
+                }
+            }
+            return longest
+        }
 
         /// Why one of the running nodes gave no rows when it was last asked.
         func unanswered(countsUnable: Bool) -> String? {
@@ -61,6 +86,8 @@ package struct SQLCheckTracker: Sendable {
     /// The number of rows that a failure shows, and the number of bytes of each value.
     private static let rowsShown = 5
     private static let bytesShown = 60
+    /// How long a running agent may leave an `always` rule unanswered. It takes a moment to start, and more on a busy machine.
+    private static let outageLimit = Duration.seconds(10)
 
     private let limit: StepLimit
     /// If false, a node that is unable to answer counts as down, which scenarios without `Scenario.origin` rely on.
@@ -100,7 +127,7 @@ package struct SQLCheckTracker: Sendable {
             guard entry.verdict == nil, let window = entry.window, now >= window.lowerBound, isEnd || entry.rule.timing != .atRest else {
                 return nil
             }
-            return (index, entry.rule.question, entry.nodes)
+            return entry.doubt == nil || entry.rule.timing.isAlways ? (index, entry.rule.question, entry.nodes) : nil
         }
     }
 
@@ -117,6 +144,16 @@ package struct SQLCheckTracker: Sendable {
         let entry = entries[rule]
         guard entry.verdict == nil, let window = entry.window else { return }
         var finding = self.finding(entry)
+        if let outage = entries[rule].longestOutage(at: now) {
+            entries[rule].partialEvaluations += 1
+            // The missing rows may be what causes the offence.
+            if case .offence = finding, entry.rule.isClusterWide { finding = .noReplies }
+            if finding == .nothing || finding == .noReplies {
+                let isOverdue = now >= window.upperBound || entry.rule.timing.isAlways && outage.length >= Self.outageLimit
+                if isOverdue { entries[rule].doubt = entry.doubt ?? outage.text }
+                guard entry.rule.timing.isAlways else { return }
+            }
+        }
         let unanswered = entry.unanswered(countsUnable: countsUnable)
         // Only `always` can hold on one node at a time.
         if finding == .nothing, unanswered != nil, !entry.rule.timing.isAlways { finding = .noReplies }
@@ -159,7 +196,7 @@ package struct SQLCheckTracker: Sendable {
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in entry.nodes {
             switch entry.replies[node] {
-            case .silence, .unable, .mismatch: continue
+            case .silence, .unable, .mismatch, .unresponsive: continue
             case .failure(let reason): return .failure("node:\(node) cannot run the query: \(reason)")
             case .rows(let answer): answers.append((node, answer))
             }
@@ -201,6 +238,12 @@ package struct SQLCheckTracker: Sendable {
     /// The checks that have failed so far.
     package var violations: [SimulationReport.CheckResult] { entries.compactMap(\.violation) }
 
+    /// Why some rules have neither passed nor failed.
+    package var doubts: [String] {
+        entries.filter { $0.violation == nil }.compactMap { entry in entry.doubt.map { "\(entry.rule.name) has no verdict, because \($0)" }
+        }
+    }
+
     /// The results in scenario order. Call it after evaluating the checks that are due at the end.
     ///
     /// - Parameter hasWrites: true if any transaction changed a row.
@@ -216,6 +259,9 @@ package struct SQLCheckTracker: Sendable {
                     "the live nodes do not have the same versions at the end; increase run.drain so that faults and workloads end earlier")
             }
             if let violation = entry.violation { return violation }
+            if let doubt = entry.doubt {
+                return SimulationReport.CheckResult(name: entry.rule.name, valid: false, detail: "the rule has no verdict: \(doubt)")
+            }
             guard entry.window != nil else { return neverRan("\(entry.rule.timing.after?.text ?? "") is not reached in this run") }
             let mismatch = entry.unanswered(countsUnable: false)
             guard entry.evaluations > 0 else { return neverRan(mismatch ?? entry.obstacle ?? "none of its nodes was running") }
@@ -227,8 +273,9 @@ package struct SQLCheckTracker: Sendable {
                 return SimulationReport.CheckResult(
                     name: entry.rule.name, valid: true, detail: "not evaluated: nothing was written", isJudged: false)
             }
+            let partial = entry.partialEvaluations > 0 ? "; an agent did not answer \(entry.partialEvaluations) times" : ""
             let held = entry.rule.timing == .atRest ? "no rows at the end" : "no rows in any of \(entry.evaluations) evaluations"
-            return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held)
+            return SimulationReport.CheckResult(name: entry.rule.name, valid: true, detail: entry.verdict?.detail ?? held + partial)
         }
     }
 }

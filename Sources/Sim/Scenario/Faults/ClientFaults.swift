@@ -15,13 +15,13 @@ extension FaultKind {
     package static let clients: [FaultKind] = [
         FaultKind(
             "client-away", "the subscription clients of the nodes disconnect, and resume from their last change when they return",
-            keys: [.select], notLive: "live runs have no subscription clients"
+            keys: [.select], engines: [.sim, .live]
         ) { planning in
             planning.whole(ClientAwayAction(nodes: planning.nodes()))
         },
         FaultKind(
             "client-slow", "the subscription clients of the nodes stop reading their events", keys: [.select],
-            notLive: "live runs have no subscription clients"
+            engines: [.sim, .live]
         ) { planning in
             planning.whole(ClientSlowAction(nodes: planning.nodes()))
         },

@@ -160,7 +160,7 @@ extension FaultKind {
             keys: [
                 .select, FaultKey("of", .selector, .selector(.all), "the candidates to clone from, excluding the selected nodes"), .loses,
             ],
-            notLive: "the checks of a live run identify agents by their actor IDs"
+            engines: [.sim, .live]
         ) { planning in
             let nodes = planning.nodes()
             let others = planning.nodes("of").filter { !nodes.contains($0) }
@@ -174,7 +174,7 @@ extension FaultKind {
                 .select,
                 FaultKey("does", .word(["change", "delete"]), .word("change"), "`change` one value in each row, or `delete` the row"),
                 FaultKey("rows", .count(1...1_000), .count(1), "the number of rows, chosen separately on each node"),
-            ], lasts: false, notLive: "a real agent's guard triggers block other programs"
+            ], lasts: false, engines: [.sim, .live]
         ) { planning in
             let deletes = planning.word("does") == "delete"
             return planning.whole(ForeignWriteAction(nodes: planning.nodes(), deletes: deletes, rows: planning.count("rows")))

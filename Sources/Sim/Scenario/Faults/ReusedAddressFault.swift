@@ -10,7 +10,7 @@ extension FaultKind {
         "reused-address",
         "the machines restart with empty disks as a second cluster; at the end, their old bootstrap lists join the two clusters",
         keys: [.select, FaultKey("down", .duration, .duration(.seconds(1)), "how long the addresses are unused"), .loses],
-        notLive: "the agents of a live run keep their bootstrap lists"
+        engines: [.sim, .live]
     ) { planning in
         let nodes = planning.nodes()
         let restart = min(planning.start + planning.duration("down"), planning.last)

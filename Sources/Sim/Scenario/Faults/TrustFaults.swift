@@ -24,8 +24,6 @@ package struct JoinAction: FaultAction {
 }
 
 extension FaultKind {
-    private static let trustNotLive = "the agents of a live run have fixed certificates and no signer"
-
     /// The fault kinds that need `ca.lifetime`.
     package static let trust: [FaultKind] = [
         command("add-signer", "an operator makes the nodes signers, on a host that has the root key", keys: [.select]) {
@@ -48,7 +46,7 @@ extension FaultKind {
             "the machine stops, and a new one at its address joins with the newest token; if that has not succeeded when the fault "
                 + "ends, the old machine restarts",
             keys: [.select, FaultKey("name", .word(["new", "reused"]), .word("new"), "the host name of the new machine"), .loses],
-            notLive: trustNotLive
+            engines: [.sim, .live]
         ) { planning in
             let (reusesName, losesNothing) = (planning.word("name") == "reused", planning.word("loses") == "nothing")
             return planning.whole(JoinAction(nodes: planning.nodes(), reusesName: reusesName, losesNothing: losesNothing))
@@ -58,7 +56,7 @@ extension FaultKind {
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey], _ command: @escaping @Sendable (inout FaultPlanning) -> TrustAction.Command
     ) -> FaultKind {
-        FaultKind(name, summary, keys: keys + [author], lasts: false, notLive: trustNotLive) { planning in
+        FaultKind(name, summary, keys: keys + [author], lasts: false, engines: [.sim, .live]) { planning in
             let action = TrustAction(command: command(&planning), authors: planning.nodes("by"))
             return planning.whole(action)
         }

@@ -18,12 +18,13 @@ extension FaultKind {
                 FaultKey(
                     "wire", .word(WireVersion.allCases.map(\.rawValue)), .word(WireVersion.laterMinor.rawValue),
                     "`1.1`: a newer release with unknown fields and kinds; `2.0`: a release that 1.x cannot read; `1.0`: this "
-                        + "build; `earlier`: a release without member attributes"),
+                        + "build; `earlier`: a release without member attributes. Live runs support only `1.0`, because an "
+                        + "executable has one wire version"),
                 FaultKey("step", .durations, .durations(.seconds(2)...(.seconds(3))), "the time between batches"),
                 FaultKey("batch", .count(1...1_000), .count(1), "the number of nodes per batch"),
                 FaultKey("down", .durations, .durations(.milliseconds(500)...(.seconds(1))), "how long each process stays down"),
             ], lasts: false,
-            notLive: "an executable has one wire version; the others exist only in the simulator"
+            engines: [.sim, .live]
         ) { planning in
             var nodes = planning.nodes()
             planning.random.shuffle(&nodes)

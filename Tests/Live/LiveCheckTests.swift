@@ -1,0 +1,69 @@
+// Goal: the checks of a live run pass only on what they have seen.
+// Method: made-up replies of agents, and made-up events of a subscription.
+
+import PatinaProtocol
+import PatinaSim
+import Testing
+
+@testable import PatinaClient
+@testable import PatinaLive
+
+@Suite struct LiveCheckTests {
+    private static let eventually = "eventually = \"empty\"\nafter = \"0s\"\nwithin = \"5s\""
+    private static let always = "always = \"empty\""
+
+    /// Polls two agents once a second. The second one times out during `outage`.
+    private func poll(_ timing: String, outage: ClosedRange<Int>, violatedAt: Int? = nil) throws -> SQLCheckTracker {
+        let scenario = try Scenario.parse(
+            """
+            format = 1
+            name = "rule"
+            about = "One rule."
+            run = { duration = "20s", warmup = "0s", drain = "5s" }
+            topology.nodes = 2
+            workload = [{ kind = "upsert", rate = "1/s" }]
+            [[check]]
+            \(timing)
+            query = "SELECT id FROM items"
+            """, file: "rule.toml")
+        var tracker = SQLCheckTracker(scenario: scenario, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)))
+        for second in 0...20 where !tracker.due(at: .zero + .seconds(second), isEnd: second == 20).isEmpty {
+            var answer = QueryAnswer(columns: ["id"])
+            tracker.record(outage.contains(second) ? .unresponsive("timed out") : .rows(answer), of: 1, to: 0)
+            if second == violatedAt { answer.append([.integer(1)]) }
+            tracker.record(.rows(answer), of: 0, to: 0)
+            tracker.evaluate(0, at: .zero + .seconds(second))
+        }
+        return tracker
+    }
+
+    @Test("live rules: a short outage is harmless, but a long one or one at the deadline leaves no verdict")
+    func outages() throws {
+        let cases: [(timing: String, outage: ClosedRange<Int>, doubts: Int)] = [
+            (Self.eventually, 0...4, 0), (Self.eventually, 0...5, 1), (Self.always, 2...11, 0), (Self.always, 2...12, 1),
+            (Self.always, 20...20, 1), ("at-rest = \"empty\"", 20...20, 1),
+        ]
+        for (timing, outage, doubts) in cases {
+            let tracker = try poll(timing, outage: outage)
+            #expect(tracker.doubts.count == doubts && tracker.violations.isEmpty, "\(timing), \(outage)")
+        }
+        let violated = try poll(Self.always, outage: 0...20, violatedAt: 15)
+        #expect(violated.doubts.isEmpty && violated.violations.count == 1)
+    }
+
+    @Test("live subscribers: missing, repeated and impossible events are noticed")
+    func events() throws {
+        let row = ResultRow(columns: ["n"], values: [.integer(1)])
+        var rows = SubscribedRows()
+        #expect(rows.difference(from: []) != nil)
+        for event in [SubscriptionEvent.begin(columns: ["n"], reason: nil), .row(id: 1, row), .ready, .insert(id: 2, row)] {
+            try rows.take(event)
+        }
+        #expect(rows.difference(from: [row.values, row.values]) == nil)
+        #expect(rows.difference(from: [row.values]) != nil)
+        #expect(rows.difference(from: [row.values, [.integer(2)]]) != nil)
+        for event in [SubscriptionEvent.insert(id: 2, row), .update(id: 3, row), .delete(id: 3, row)] {
+            #expect(throws: LiveError.self) { try rows.take(event) }
+        }
+    }
+}

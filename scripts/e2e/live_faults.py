@@ -1,0 +1,141 @@
+"""Live runs with subscribers, a CA, and machines that are cloned, replaced or changed by another program."""
+
+import json
+import re
+from typing import Any
+
+from live import WIDE, live, write
+from live_applications import CHECKS, failures
+from support import Workspace, check, check_equal, nightly, time_limit, timed
+
+MARKS = [timed, time_limit(300)]
+WITH_CA = """
+topology.nodes = 3
+node = { defaults = "agent", ca.lifetime = "1h" }
+workload = [{ kind = "upsert", rate = "3/s", at = "node:1" }]
+"""
+
+
+def report_of(workspace: Workspace, text: str, seconds: int, drain: int = 8, expect: int | None = None) -> dict[str, Any]:
+    head = f'format = 1\nname = "faults"\nabout = "Faults."\nrun = {{ duration = "{seconds}s", warmup = "0s", drain = "{drain}s" }}\n'
+    done = live(workspace, write(workspace, head + text), "--json", *WIDE, expect=expect)
+    check(done.stdout, f"the run has no report: {done.stderr}")
+    return {**json.loads(done.stdout), "stderr": done.stderr}
+
+
+def check_failures(report: dict[str, Any], *causes: str) -> None:
+    found = failures(report)
+    matches = len(found) == len(causes) and all(cause in text for cause, text in zip(causes, found, strict=True))
+    check(matches, f"the failures are {found}\n{report['stderr']}")
+
+
+def check_detail(report: dict[str, Any], name: str, pattern: str) -> None:
+    details = [each["detail"] for each in report["checks"] if name in each["name"]]
+    check(len(details) == 1 and re.search(pattern, details[0]), f"{name} reports {details}")
+
+
+def counts(**metrics: int) -> str:
+    return "".join(f'[[check]]\nmetric = "host.{name}"\nat_least = {count}\nat_most = {count}\n' for name, count in metrics.items())
+
+
+def test_subscribers_and_clone(workspace: Workspace) -> None:
+    """Interrupted subscribers resume without starting over, and a clone takes a new actor ID without losing a write."""
+    report = report_of(workspace, """
+topology.nodes = 3
+workload = [
+  { kind = "upsert", rate = "10/s", at = "node:0-1" },
+  { kind = "upsert", rate = "10/s", at = "node:2", from = "3s" },
+  { kind = "subscribe", at = "node:0-1" },
+]
+fault = [
+  { kind = "clone", select = "node:2", of = "node:1", at = "2s", for = "500ms" },
+  { kind = "client-away", select = "node:0", at = "4s", for = "3s" },
+  { kind = "client-slow", select = "node:1", at = "4s", for = "3s" },
+]
+[[check]]
+always = "events-match-query"
+""" + CHECKS, seconds=18)
+    check_failures(report)
+    check_detail(report, "events-match-query", r"2 of 2 clients compared, after \d\d+ changes, 2 interruptions and 0 restarts")
+    # The clone starts, and then re-executes itself.
+    check_detail(report, "recordings replay", "of 5 processes")
+
+
+def test_unanswered_rule_and_foreign_write(workspace: Workspace) -> None:
+    """A rule has no verdict while a running agent does not answer it. Another program changes a running agent's rows."""
+    report = report_of(workspace, """
+topology.nodes = 2
+workload = [{ kind = "upsert", rate = "20/s", at = "node:0", to = "1s" }]
+fault = [
+  { kind = "slow-cpu", select = "node:1", event = "10s", at = "1s", for = "7s" },
+  { kind = "foreign-write", select = "node:0", at = "3s" },
+]
+check = [
+  { always = "events-match-query" },
+  { eventually = "empty", after = "3s", within = "500ms", query = "SELECT id FROM items WHERE name = 'absent'" },
+  { always = "empty", after = "8s", at = "node:0", query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM items WHERE name LIKE 'foreign%')" },
+  { always = "empty", after = "8s", at = "node:1", query = "SELECT id FROM items WHERE name = 'absent'" },
+]
+""", seconds=9, drain=1, expect=2)
+    check_failures(report, "no client subscribes", "no verdict: node:1 did not answer")
+    check_equal(report["usable"], False, "whether the run is usable")
+
+
+def test_joining(workspace: Workspace) -> None:
+    """A machine joins with a token and gets a new name. Once the token is revoked, the next one is refused and the old one returns."""
+    report = report_of(workspace, WITH_CA + """
+fault = [
+  { kind = "create-join-token", by = "node:0", at = "0s" },
+  { kind = "join", select = "node:2", at = "4s", for = "10s" },
+  { kind = "revoke-join-token", by = "node:0", at = "10s" },
+  { kind = "join", select = "node:1", at = "14s", for = "5s" },
+]
+[[check]]
+at-rest = "empty"
+query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM __patina_members WHERE host = 'node-2-2')"
+""" + counts(joins=1, refused_joins=1) + CHECKS, seconds=27)
+    check_failures(report)
+    check("revoked" in report["stderr"], f"the refusal has another cause: {report['stderr']}")
+
+
+@nightly
+def test_signers_and_rotation(workspace: Workspace) -> None:
+    """Only a signer creates single-use tokens. After a rotation, a removed host is replaced, but not across a partition."""
+    report = report_of(workspace, WITH_CA + """
+fault = [
+  { kind = "add-signer", select = "node:1", by = "node:0", at = "2s" },
+  { id = "as-signer", kind = "create-join-token", uses = "one", by = "node:1", at = "8s" },
+  { kind = "remove-signer", select = "node:1", by = "node:0", at = "11s" },
+  { id = "as-member", kind = "create-join-token", uses = "one", by = "node:1", at = "17s" },
+  { kind = "rotate-ca", by = "node:0", at = "18s" },
+  { kind = "remove", select = "node:2", by = "node:0", at = "40s" },
+  { kind = "create-join-token", by = "node:0", at = "41s" },
+  { kind = "partition", sides = [["node:2"], ["rest"]], at = "45s", for = "6s" },
+  { kind = "join", select = "node:2", at = "46s", for = "4s" },
+  { kind = "join", select = "node:2", name = "reused", at = "52s", for = "10s" },
+]
+[[check]]
+at-rest = "empty"
+at = "node:2"
+query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM items)"
+""" + counts(rotations=1, joins=1, refused_joins=0) + CHECKS, seconds=70)
+    check_failures(report, "as-member had no effect")
+    check_equal(failures(report)[0].count("had no effect"), 1, f"the faults without an effect in {failures(report)}")
+
+
+@nightly
+def test_second_cluster_and_upgrade(workspace: Workspace) -> None:
+    """A second cluster at reused addresses stays apart until its bootstrap lists change, and an upgrade restarts an agent."""
+    report = report_of(workspace, """
+topology = { nodes = 4, join.via = "first" }
+workload = [{ kind = "upsert", rate = "3/s", at = "node:0" }]
+fault = [
+  { kind = "reused-address", select = "node:2-3", at = "4s", for = "26s" },
+  # A new node joins whichever cluster calls it first. Rows can also cross until the former members are declared down.
+  { kind = "partition", sides = [["node:2-3"], ["rest"]], at = "4s", for = "18s" },
+  { kind = "rolling-upgrade", select = "node:1", wire = "1.0", at = "23s" },
+]
+""" + CHECKS, seconds=42)
+    check_failures(report)
+    check_detail(report, "clusters stay apart", "nothing had crossed")
+    check_detail(report, "recordings replay", "of 9 processes")

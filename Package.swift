@@ -96,15 +96,17 @@ let package = Package(
         .target(
             name: "PatinaLogging", dependencies: ["PatinaCore", "PatinaIO", "PatinaJSON"], path: "Sources/Logging",
             swiftSettings: strict),
+        .target(name: "PatinaTracing", dependencies: ["PatinaProtocol"], path: "Sources/Tracing", swiftSettings: strict),
         .target(
-            name: "PatinaAccess", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaJSON", "CGnuTLS"],
+            name: "PatinaAccess",
+            dependencies: ["PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaJSON", "PatinaTracing", "CGnuTLS"],
             path: "Sources/Access",
             swiftSettings: strict),
         .target(
             name: "PatinaRuntime",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaHost", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaTrust",
-                "CNgtcp2",
+                "PatinaTracing", "CNgtcp2",
                 "CGnuTLS", "CZstd",
             ],
             path: "Sources/Runtime", exclude: ["compression.md", "threads.md", "transport.md"], swiftSettings: strict),
@@ -114,6 +116,10 @@ let package = Package(
         .target(
             name: "PatinaClient", dependencies: ["PatinaCore", "PatinaJSON", "PatinaIO", "PatinaWeb"], path: "Sources/Client",
             swiftSettings: strict),
+        .target(
+            name: "PatinaOTLP",
+            dependencies: ["PatinaCore", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaTracing", "PatinaWeb", "PatinaClient"],
+            path: "Sources/OTLP", swiftSettings: strict),
         .target(
             name: "PatinaTemplates",
             dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaSQLite", "PatinaIO", "PatinaClient"],
@@ -139,6 +145,7 @@ let package = Package(
             name: "PatinaHTTP",
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaAccess", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaWeb",
+                "PatinaTracing",
             ],
             path: "Sources/HTTP", swiftSettings: strict),
         .target(
@@ -162,7 +169,7 @@ let package = Package(
             name: "PatinaPostgres",
             dependencies: [
                 "PatinaCore", "PatinaStore", "PatinaFeeds", "PatinaJSON", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaWeb",
-                "PatinaPostgresTypes", "PatinaPostgresWire", "PatinaPostgresSQL", "PatinaPostgresCatalog", "CLinux",
+                "PatinaPostgresTypes", "PatinaPostgresWire", "PatinaPostgresSQL", "PatinaPostgresCatalog", "PatinaTracing", "CLinux",
             ],
             path: "Sources/Postgres", swiftSettings: strict),
         .target(
@@ -170,7 +177,7 @@ let package = Package(
             dependencies: [
                 "PatinaProtocol", "PatinaStore", "PatinaFeeds", "PatinaTOML", "PatinaJSON", "PatinaIO", "PatinaLogging", "PatinaRuntime",
                 "PatinaHost", "PatinaAccess", "PatinaWeb", "PatinaClient", "PatinaTemplates", "PatinaServices", "PatinaConsul", "PatinaDNS",
-                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "PatinaTrust", "CGnuTLS", "CLinux",
+                "PatinaHTTP", "PatinaPostgres", "PatinaPostgresCatalog", "PatinaTrust", "PatinaTracing", "PatinaOTLP", "CGnuTLS", "CLinux",
             ],
             path: "Sources/Agent", exclude: ["admin-socket.md"], swiftSettings: strict),
         .target(
@@ -195,7 +202,12 @@ let package = Package(
 
         // Tests mirror Sources.
         .testTarget(name: "CoreTests", dependencies: ["PatinaCore"], path: "Tests/Core", swiftSettings: strict),
-        .testTarget(name: "ProtocolTests", dependencies: ["PatinaCore", "PatinaProtocol"], path: "Tests/Protocol", swiftSettings: strict),
+        .testTarget(
+            name: "ProtocolTests", dependencies: ["PatinaCore", "PatinaProtocol", "PatinaTracing"], path: "Tests/Protocol",
+            swiftSettings: strict),
+        .testTarget(
+            name: "TracingTests", dependencies: ["PatinaTracing", "PatinaOTLP", "PatinaProtocol", "PatinaJSON", "PatinaWeb", "TestSupport"],
+            path: "Tests/Tracing", swiftSettings: strict),
         .target(
             name: "RandomCases", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaSimScenario", "CSQLite"],
             path: "Tests/Random/Cases",

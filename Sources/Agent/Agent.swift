@@ -2,6 +2,7 @@ import Glibc
 import PatinaAccess
 import PatinaIO
 import PatinaLogging
+import PatinaOTLP
 import PatinaProtocol
 import PatinaStore
 
@@ -61,6 +62,8 @@ public struct Agent: Sendable {
         MemoryBudget(configuration).available.tuneAllocator()
         for warning in configuration.warnings { logger.warning("\(warning)") }
         let node = try await startNode(configuration, log.logger(label: "patina.node"))
+        let exporter = configuration.startSpanExporter(for: node, log)
+        let shutdownDeadline = OneShot<Instant>()
         let end = OneShot<Void>()
         let outcome = OneShot<Result<Void, any Error>>()
         let reloader = Reloader()
@@ -80,6 +83,7 @@ public struct Agent: Sendable {
                 do {
                     try await serve(node, until: end, reloader) { [shutdownLimit] in
                         node.expectShutdown()
+                        shutdownDeadline.complete(.now + shutdownLimit)
                         Task {
                             try await Task.sleep(for: shutdownLimit)
                             outcome.complete(.failure(AgentError.shutdownTimedOut))
@@ -94,6 +98,7 @@ public struct Agent: Sendable {
         } onCancel: {
             end.complete(())
         }
+        await exporter?.stop(by: shutdownDeadline.current ?? .now)
         await watch?.cancel()
         logger.notice("agent stopped")
         try result?.get()

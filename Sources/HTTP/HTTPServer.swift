@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaLogging
 import PatinaProtocol
+import PatinaTracing
 import PatinaWeb
 
 /// Serves the HTTP API on one socket, over HTTP/1.1 and HTTP/2.
@@ -30,6 +31,8 @@ public final class HTTPServer: Sendable {
         package var overview: (@Sendable () async -> ClusterSnapshot?)?
         /// The agent is configured for the shared schema, which tells clients that they may send DDL.
         package var isSchemaShared = false
+        /// Nil if tracing is off.
+        package var tracer: Tracer?
 
         public init() {}
     }
@@ -58,7 +61,7 @@ public final class HTTPServer: Sendable {
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),
             problems: configuration.problems, overview: configuration.overview.map { CachedResponse($0) },
-            isSchemaShared: configuration.isSchemaShared)
+            isSchemaShared: configuration.isSchemaShared, tracer: configuration.tracer)
     }
 
     /// Creates a server for another socket of the same agent. The two servers share their limits.

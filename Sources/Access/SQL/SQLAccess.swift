@@ -1,6 +1,7 @@
 import PatinaFeeds
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 /// Hands out SQL access to a node. A front end cannot reach the tables without naming a principal.
 package protocol SQLProvider: Sendable {
@@ -62,6 +63,13 @@ package protocol SQLAccess: Sendable {
 
     /// Waits until queries see everything up to `position`. Returns false if the timeout expires first.
     func waitUntilSeen(_ position: ReadPosition, timeout: Duration) async -> Bool
+
+    /// Returns access that records its transactions as children of `span`.
+    func traced(under span: ActiveSpan) -> Self
+}
+
+extension SQLAccess {
+    package func traced(under span: ActiveSpan) -> Self { self }
 }
 
 /// The rows of a query, which the consumer pulls in batches. The query is suspended between batches.

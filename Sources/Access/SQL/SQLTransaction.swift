@@ -1,5 +1,6 @@
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 /// What a front end with long-lived sessions needs in addition to `SQLAccess`.
 package protocol SessionSQLProvider: SQLProvider {
@@ -136,6 +137,9 @@ package protocol SQLTransaction: AnyObject, Sendable {
 
     /// Fails the running request, or the one that waits for the writer, with `.interrupted`.
     func interrupt()
+
+    /// Records the `commit` that follows as a child of `span`.
+    func traceCommit(under span: ActiveSpan)
 
     func commit(with participant: (any CommitParticipant)?, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void)
 

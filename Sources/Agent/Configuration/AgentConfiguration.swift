@@ -3,6 +3,7 @@ import PatinaDNS
 import PatinaHost
 import PatinaIO
 import PatinaLogging
+import PatinaOTLP
 import PatinaProtocol
 import PatinaRuntime
 import PatinaServices
@@ -41,6 +42,8 @@ public struct AgentConfiguration: Sendable {
     /// Warnings, one sentence each: misspelled keys, Corrosion keys without effect, and listeners that require no token.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
+    /// Nil if tracing is off.
+    var tracing: ExportSettings?
     var postgres = PostgresConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()

@@ -108,6 +108,7 @@ extension AgentConfiguration {
         configuration.api.tls = try tls(reader, section: "api.tls")
         configuration.postgres = PostgresConfiguration(reader)
         warnings += configuration.postgres.problems
+        configuration.tracing = Settings.readTracing(reader, environment: environment, warnings: &warnings)
         for setting in Settings.all {
             do throws(ConfigurationError) { try setting.read?(reader, setting.key, &configuration) } catch {
                 guard dialect == .patina, Settings.lenient.contains(setting.key) else { throw error }
@@ -197,7 +198,7 @@ extension AgentConfiguration {
         for entry in table.entries {
             let path = KnownKeys.canonical(parent + [entry.key])
             let name = path.last ?? entry.key
-            guard result[name] == nil else {
+            guard result[name] == nil || Settings.isInTracingSection(path) else {
                 throw .conflict(reason: "\(path.joined(separator: ".")) is set twice, under different aliases", file: file)
             }
             result[name] = try canonical(entry.value, under: path, file: file)
@@ -249,7 +250,7 @@ extension AgentConfiguration {
             guard isSection || KnownKeys.find(path) != nil else {
                 let variable = entry.value.variable
                 // `PostgresConfiguration` keeps the port closed instead of stopping the agent.
-                if !path.starts(with: ["api", "pg"]), let meant = SecurityKeys.meant(by: path, entry.value) {
+                if !path.starts(with: ["api", "pg"]), !Settings.isInTracingSection(path), let meant = SecurityKeys.meant(by: path, entry.value) {
                     throw .unknownGuard(key: name, meant: meant, origin: variable.map { "environment variable \($0)" } ?? file)
                 }
                 let hint = KnownKeys.nearest(to: path).map { "; did you mean \($0)?" } ?? ""

@@ -25,7 +25,7 @@ enum KnownKeys {
             key("api.consul"), key("api.dns"), key("api.pg"), key("api.pg.tls"), key("gossip.compression"), key("telemetry.prometheus"),
             key("api.dns.service_ttl.*"), key("api.dns.soa.*"), key("gossip.tls.client"), key("template.limits.*"), key("consul.client"),
             key("consul.client.tls"), key("reaper.tables.*"), key("reaper.tables.*.retention"), key("reaper.tables.*.match_filter"),
-            key("consul.node_meta.*"),
+            key("consul.node_meta.*"), key("telemetry.open-telemetry", "open_telemetry"), key("telemetry.open-telemetry.exporter"),
         ]
 
     private static let accepted: [Key] =
@@ -36,8 +36,7 @@ enum KnownKeys {
             "perf.bcast_channel_len", "perf.foca_channel_len", "perf.processing_queue_len",
             "perf.apply_queue_timeout",
             "perf.apply_queue_min_batch_size", "perf.apply_queue_step_base", "perf.apply_queue_max_batch_size",
-            "perf.apply_queue_batch_threshold_ratio", "telemetry.open-telemetry", "telemetry.open-telemetry.exporter",
-            "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry",
+            "perf.apply_queue_batch_threshold_ratio",
         ].map { Key(path: parts($0), aliases: [], use: .accepted) }
 
     static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper", "troubles"]

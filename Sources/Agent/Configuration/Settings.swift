@@ -30,6 +30,7 @@ public enum Settings {
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
         Section(name: "consul", settings: ServiceSettings.node + consul),
         Section(name: "telemetry.prometheus", isOptional: true, settings: metrics),
+        Section(name: tracingSection, isOptional: true, settings: tracing),
         Section(name: "troubles", settings: health),
     ]
 
@@ -38,7 +39,7 @@ public enum Settings {
     /// The headings of the sections with changes that require a restart.
     static func sections(changedFrom running: AgentConfiguration, to new: AgentConfiguration) -> [String] {
         sections.filter { section in
-            let isComparedWhole = section.isList || section.name == "api.pg"
+            let isComparedWhole = section.isList || section.name == "api.pg" || section.name == tracingSection
             let paths = isComparedWhole ? [KnownKeys.parts(section.name)] : section.settings.filter { !$0.isReloaded }.map(\.path)
             return paths.contains { running.given[$0] != new.given[$0] }
         }.map(\.heading)

@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaProtocol
 import PatinaRuntime
 import PatinaStore
+import PatinaTracing
 
 /// Everything that the agent's components need of a node, and the lifecycle operations that only the agent uses. `NodeRuntime` implements
 /// it; tests use a stand-in.
@@ -10,6 +11,8 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
     /// Nil when crashes are not recorded.
     var quarantine: Quarantine? { get }
     var past: DatabasePast { get }
+    /// Nil if tracing is off.
+    var tracer: Tracer? { get }
 
     /// Returns after a round trip through the node's loop.
     func ping() async
@@ -45,6 +48,7 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     var past: DatabasePast { DatabasePast() }
+    var tracer: Tracer? { nil }
     func addController(_ make: @escaping @Sendable () -> any Controller) async -> Bool { false }
     func reviewControllers() {}
     func ping() async {}

@@ -75,6 +75,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.bootstrap = configuration.gossip.bootstrap
     runtime.cluster = configuration.gossip.cluster
     runtime.build = configuration.build
+    runtime.tracer = configuration.makeTracer()
     runtime.member = configuration.gossip.member
     runtime.hasCorrosionForms = Dialect.current == .corrosion
     runtime.attributes = MemberAttributes(host: configuration.gossip.hostName ?? Environment.hostName, region: configuration.gossip.region)

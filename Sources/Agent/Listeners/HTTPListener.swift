@@ -49,6 +49,7 @@ struct HTTPListener: FrontEndListener {
         settings.endpointName = api.endpointName
         settings.bearerToken = api.bearerToken
         settings.tokens = context.tokens
+        settings.tracer = context.node.tracer
         settings.allowedOrigins = api.allowedOrigins
         settings.writingOrigins = api.writingOrigins ?? []
         settings.allowedHosts = api.allowedHosts

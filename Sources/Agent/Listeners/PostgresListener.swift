@@ -57,6 +57,7 @@ struct PostgresListener: FrontEndListener {
         var endpoint = PostgresEndpoint(address: listener.address)
         (endpoint.dialect, endpoint.isReadOnly) = (listener.dialect, listener.isReadOnly)
         endpoint.databases = listener.databases
+        endpoint.tracer = context.node.tracer
         endpoint.maximumConnections = listener.maximumConnections
         if let timeout = listener.leaseTimeout { endpoint.leaseTimeout = timeout }
         if !listener.isAnonymous { (endpoint.sharedToken, endpoint.namedTokens) = (api.bearerToken, context.tokens) }

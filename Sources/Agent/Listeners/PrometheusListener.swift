@@ -15,9 +15,11 @@ struct PrometheusListener: FrontEndListener {
         let (configuration, logger) = (context.configuration, context.log.logger(label: "patina.metrics"))
         guard let address = configuration.metrics.address else { return nil }
         let collector = ScrapeCollector(context.node, configuration) { [certificates = context.certificates] in certificates.inUse }
+        let spans = context.node.tracer?.queue
         let handler = ScrapeHandler(token: configuration.metrics.token) { [postgres = context.postgresStatistics] in
             guard var facts = await collector.facts() else { return nil }
             if !configuration.postgres.listeners.isEmpty { facts.postgres = postgres.snapshot }
+            facts.spans = spans?.counters
             return PrometheusMetric.text(facts)
         }
         var limits = WebLimits()

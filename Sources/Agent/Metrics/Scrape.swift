@@ -3,6 +3,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaPostgres
 import PatinaProtocol
+import PatinaTracing
 
 /// The input of one Prometheus scrape: the node's snapshot, the agent's own values, and the series whose label values are bounded.
 struct Scrape: Sendable {
@@ -23,6 +24,8 @@ struct Scrape: Sendable {
     var process: ProcessMetrics?
     /// Nil if the PostgreSQL port is not configured.
     var postgres: PostgresStatistics.Snapshot?
+    /// Nil if tracing is off.
+    var spans: SpanQueue.Counters?
 
     var metrics: NodeMetrics { status.metrics ?? NodeMetrics() }
     var database: DatabaseStatistics { status.database ?? DatabaseStatistics() }

@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 import PatinaWeb
 
 /// Handles the requests of the HTTP API: authenticates the client, finds the route and sheds excess load.
@@ -25,13 +26,15 @@ final class APIHandler: AnyThreadHandler {
     /// The cached response of `/v1/cluster`. Nil if that route and the cluster page are disabled.
     let overview: CachedResponse<ClusterSnapshot>?
     let isSchemaShared: Bool
+    private let tracer: Tracer?
 
     init(
         backend: any ClientAccess, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
         problems: @escaping @Sendable () -> [String] = { [] }, overview: CachedResponse<ClusterSnapshot>? = nil,
-        isSchemaShared: Bool = false
+        isSchemaShared: Bool = false, tracer: Tracer? = nil
     ) {
         self.isSchemaShared = isSchemaShared
+        self.tracer = tracer
         self.overview = overview
         self.problems = problems
         self.backend = backend
@@ -113,10 +116,11 @@ final class APIHandler: AnyThreadHandler {
         let query = RequestQuery(request.head.query)
         var call = Route.Call(request: request, query: query, exchange: exchange, limit: lanes[route.lane.rawValue], permit: permit)
         if authorization.authenticator.hasHadNamedTokens, let refusal = admit(&call, to: route) { return exchange.respond(refusal) }
+        if let tracer { call.trace(route, with: tracer) }
         do {
             try operation.answer(self, call)
         } catch {
-            exchange.respond(refusal(error, of: request.body, for: route))
+            call.exchange.respond(refusal(error, of: request.body, for: route))
         }
     }
 

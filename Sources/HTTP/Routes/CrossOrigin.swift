@@ -67,7 +67,8 @@ struct CrossOrigin: Sendable {
             fields: fields + [
                 HeaderField("access-control-allow-methods", "GET, POST"),
                 HeaderField(
-                    "access-control-allow-headers", "authorization, content-type, idempotency-key, last-event-id, \(ErrorHeader.optIn)"),
+                    "access-control-allow-headers",
+                    "authorization, content-type, idempotency-key, last-event-id, \(ErrorHeader.optIn), traceparent, tracestate"),
                 HeaderField("access-control-max-age", "3600"),
             ])
     }

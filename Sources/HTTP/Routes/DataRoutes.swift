@@ -35,7 +35,8 @@ extension APIHandler {
         }
         guard limit.enter() else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
-        let writer = call.bearer == nil ? defaultWriter : sql(for: call)
+        var writer = call.bearer == nil ? defaultWriter : sql(for: call)
+        if let span = call.span { writer = writer.traced(under: span) }
         let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, permit, share] result in
             defer { withExtendedLifetime(permit) {} }
             limit.leave()

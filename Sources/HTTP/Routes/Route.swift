@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaTracing
 import PatinaWeb
 
 /// Declares one path of the API: its permissions, methods and handlers. `/v1/openapi.json` and the table in `docs/reference/http-api.md`
@@ -56,6 +57,8 @@ final class Route: Sendable {
         let permit: LargeRequestQueue.Permit?
         /// Nil: its sender may do everything. Else tables are to be asked through `APIHandler.sql(for:)`.
         var bearer: TokenBearer?
+        /// Set if the request is sampled.
+        var span: ActiveSpan?
 
         /// The last path segment, for routes with a path parameter.
         var name: String { QueryPairs.decoded(request.head.path.split(separator: "/").last ?? "") }

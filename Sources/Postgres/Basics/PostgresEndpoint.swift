@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaCore
+import PatinaTracing
 import PatinaWeb
 
 /// The SQL that a session speaks. Transaction control and the other session commands are PostgreSQL's in both.
@@ -25,6 +26,8 @@ package struct PostgresEndpoint: Sendable {
     /// Nil if the listener does not offer TLS.
     package var identity: ServerIdentity?
     package var requiresTLS = false
+    /// Nil if tracing is off.
+    package var tracer: Tracer?
 
     package init(address: Address) { self.address = address }
 }

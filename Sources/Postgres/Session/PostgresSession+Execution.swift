@@ -30,6 +30,7 @@ extension PostgresSession {
         if let error = plan.planningError { throw error }
         if plan.writes || plan.locksRows || plan.changesSequences { try requireWritable(plan.command) }
         transaction.hasQueried = true
+        tracing?.willRun(plan)
         return try withCurrentPlan(plan) { plan in
             let statement = try plan.statement(parameters)
             if plan.writes || plan.changesSequences { try seedIdentities() }
@@ -177,6 +178,7 @@ extension PostgresSession {
         shared.statistics.writes.add(1, ordering: .relaxed)
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
+            let sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql
             let conditions = WriteConditions(revision: revision, accept: accept)
             results = try waitForWriter(binding: binding) { sql.transact(statements, if: conditions, answer: $0) }.results
         } else {

@@ -52,6 +52,7 @@ extension PostgresSession {
                     in: shared.memory, readsAhead: !transaction.holdsWriter || transaction.earlierSnapshot != nil)
             }
             if transaction.holdsWriter, let lease = transaction.handle {
+                if let tracing, let span = tracing.span ?? transaction.lastSpan { lease.traceCommit(under: span) }
                 let outcome = try waitForWriter(binding: nil) {
                     (answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) in
                     lease.commit(with: sequenceCommit, answer: answer)

@@ -25,6 +25,7 @@ final class PostgresSession: @unchecked Sendable {
     let sql: any SessionSQLAccess
     let context = FunctionContext(clock: wallClockMicroseconds)
     let sequences: SessionSequences
+    let tracing: SessionTracing?
     var planner = SessionPlanner()
     /// The committed catalogue with the tables that the token may not know.
     var fullCatalog: (revision: UInt64, catalog: SchemaCatalog)?
@@ -55,6 +56,7 @@ final class PostgresSession: @unchecked Sendable {
         connection = SessionConnection(control, memory: shared.memory)
         sql = shared.node.sessionSQL(for: control.principal)
         sequences = SessionSequences(shared.identities)
+        tracing = endpoint.tracer.map(SessionTracing.init)
         func flag(_ isOn: Bool) -> String { isOn ? "on" : "off" }
         let facts: [String: String] = [
             "session_authorization": control.request.user, "is_superuser": flag(control.principal.rights?.administers ?? true),
@@ -109,7 +111,7 @@ final class PostgresSession: @unchecked Sendable {
         case .message(.terminate): return false
         case .message(let message):
             idleSince = nil
-            do { try handle(message) } catch { try fail(error) }
+            do { if let tracing { try tracing.handle(message, in: self) } else { try handle(message) } } catch { try fail(error) }
         }
         return true
     }

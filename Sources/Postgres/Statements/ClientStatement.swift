@@ -219,4 +219,6 @@ struct DescribedQuery {
     /// The plan that was described.
     var plan: StatementPlan?
     var charge: SessionCharge?
+    /// Set while tracing is on.
+    var origin: QueryOrigin?
 }

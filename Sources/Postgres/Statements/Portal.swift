@@ -23,6 +23,8 @@ final class Portal {
     var number = 0
     /// Nil until the statement has started.
     var outcome: StatementOutcome?
+    /// Set while tracing is on.
+    var origin: QueryOrigin?
     var cursor: ScrollingCursor?
     /// DECLARE ... WITH HOLD.
     var isHeld = false

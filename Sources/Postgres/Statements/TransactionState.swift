@@ -1,6 +1,7 @@
 import PatinaAccess
 import PatinaCore
 import PatinaPostgresWire
+import PatinaTracing
 
 /// What a session knows about its current transaction.
 struct TransactionState {
@@ -42,6 +43,10 @@ struct TransactionState {
     var isReadOnly = false
     var isDeferrable = false
     var hasQueried = false
+    /// The last trace context that the client sent in this transaction.
+    var traceParent: SpanContext?
+    /// The last sampled statement. It is the parent of a commit whose own request has no span.
+    var lastSpan: ActiveSpan?
     /// The lease on the writer or the snapshot, once the transaction needs one.
     var handle: (any SQLTransaction)?
     var holdsWriter = false

@@ -33,6 +33,7 @@ enum BroadcastRecord {
         case positionQuestion = 15
         /// The answer to that question.
         case position = 16
+        // `TraceCarrier` uses 17.
     }
 
     case payload(EncodedChunk, hops: UInt64, isGraft: Bool)

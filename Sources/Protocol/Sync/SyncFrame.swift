@@ -16,6 +16,7 @@ enum SyncFrame {
         case wider = 13
         case keepAlive = 14
         case part = 15
+        // `TraceCarrier` uses 16.
     }
 
     /// Client: its actor ID and the digest of its ledger.

@@ -2,6 +2,7 @@ import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 /// Replaces the `Node` value without restarting the process. A node belongs to one cluster and its ledger only grows, so changing either
 /// needs a new node. The transport, store and listeners keep running.
@@ -79,6 +80,7 @@ extension NodeDriver {
             forgetNode(missing: others.isEmpty ? [.unmet] : others)
             ownHealth.lagMeter = ReplicationLagMeter()
             compression?.renew(cluster: network)
+            tracing = configuration.tracer.map { PeerTracing($0, for: host.node.configuration) }
             show(MemberChanges(forgotten: others))
         }
     }

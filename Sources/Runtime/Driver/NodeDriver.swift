@@ -3,6 +3,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 import PatinaTrust
 import Synchronization
 
@@ -71,6 +72,8 @@ final class NodeDriver: @unchecked Sendable {
     private var replacements = 0
     /// The layer that messages and sessions pass through in both directions. Nil when `running` is.
     private(set) var compression: PeerCompression?
+    /// Nil if tracing is off. It lies between the node and `compression`, so event logs contain no trace contexts.
+    var tracing: PeerTracing?
     private var bootstrap: BootstrapLoop?
     private var effects = Effects()
     /// Inputs that wait to be handled. There is more than one only while timers fire or the transport calls back.
@@ -126,6 +129,7 @@ final class NodeDriver: @unchecked Sendable {
         compression = PeerCompression(
             configuration.compression, files: start.dictionaries, actor: start.node.actor, cluster: start.node.cluster,
             messageBytes: start.node.limits.messageBytes, now: .now, outlet: self)
+        tracing = configuration.tracer.map { PeerTracing($0, for: start.node) }
         start.recorder?.begin(
             start.node, ledger: start.database.ledger, members: start.database.members, absentVersions: start.database.absentVersions,
             wall: systemWallClock(), now: .now)
@@ -196,13 +200,14 @@ final class NodeDriver: @unchecked Sendable {
         isHandling = true
         while let host = running?.host {
             while let output = host.nextOutput() { perform(output) }
-            guard let input = backlog.popFirst() else { break }
+            guard var input = backlog.popFirst() else { break }
             let now = Instant.now
+            if let tracing { input = tracing.incoming(input, now: now) }
             host.handle(input, now: now, into: &effects)
             running?.recorder?.append(Event(input), now: now, effects: effects.items)
             if survey != nil { showSurvey(input, effects.items, now: now) }
             effects.drain {
-                perform($0, now: now)
+                if let tracing { perform(tracing.outgoing($0, now: now), now: now) } else { perform($0, now: now) }
             } thenNotifications: {
                 observe($0, now: now)
             }

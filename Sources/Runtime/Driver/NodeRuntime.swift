@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 import Synchronization
 
 /// A running cluster node with its database: the entry point of this module. It owns the writer, the readers, the subscriptions, the
@@ -37,6 +38,7 @@ public final class NodeRuntime: Sendable {
     package let past: DatabasePast
     /// The advertised address.
     public var gossipAddress: Address { driver.address.withLock { $0 } ?? transport.localAddress }
+    package var tracer: Tracer? { configuration.tracer }
     private let configuration: RuntimeConfiguration
     let logger: Logger
     let driver: NodeDriver
@@ -208,11 +210,11 @@ public final class NodeRuntime: Sendable {
         try await transact(statements, by: nil, timeout: timeout)
     }
 
-    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
+    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?, span: CommitSpan? = nil) async throws(StoreError) -> TransactionOutcome {
         let id = JobID.next()
         let result: Result<TransactionOutcome, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                transact(id, statements, by: bearer, timeout: timeout) { continuation.resume(returning: $0) }
+                transact(id, statements, by: bearer, timeout: timeout, span: span) { continuation.resume(returning: $0) }
                 // The cancellation handler may have run before the transaction was queued.
                 if Task.isCancelled { writer.cancel(id) }
             }
@@ -229,11 +231,11 @@ public final class NodeRuntime: Sendable {
     /// - Returns: a function that interrupts the transaction if it has not committed yet.
     func transact(
         _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
-        timeout: Duration?,
+        timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout) { [self] result in
+        transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
             // A transaction that the shutdown rolled back is reported as `.closed`, so that the client retries on another node.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
@@ -242,10 +244,11 @@ public final class NodeRuntime: Sendable {
 
     private func transact(
         _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, if conditions: WriteConditions? = nil,
-        timeout: Duration?,
+        timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
-        writer.transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout) { [self] result in
+        let answer = span?.ending(before: answer) ?? answer
+        writer.transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
             if case .failure(let error) = result { transactionFailed(error) }
             writer.schemaWatch.hold(result, of: id, timeout: timeout, answer: answer)
         }

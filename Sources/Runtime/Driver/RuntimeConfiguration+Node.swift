@@ -20,6 +20,7 @@ extension RuntimeConfiguration {
         host.runsServices = awaitsPreparation
         host.attributes = attributes.with(features: [.surveys, .compression, .packedDigits, .sessionDictionaries])
         if ExpressionFunctions.areProvided { host.attributes = host.attributes.with(features: .storedExpressions) }
+        if tracer != nil { host.attributes = host.attributes.with(features: .traceContexts) }
         return host
     }
 }

@@ -4,6 +4,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 /// The configuration of a `NodeRuntime`.
 public struct RuntimeConfiguration: Sendable {
@@ -63,6 +64,8 @@ public struct RuntimeConfiguration: Sendable {
     package var denials: DenialFile?
     /// Nil: crashes are not recorded, and the process keeps its signal handlers.
     package var quarantine: Quarantine?
+    /// Nil if tracing is off.
+    package var tracer: Tracer?
     /// How often bootstrap names are resolved, normally and while this node is alone.
     public var resolvePeriod = Duration.seconds(60)
     public var resolvePeriodAlone = Duration.seconds(5)

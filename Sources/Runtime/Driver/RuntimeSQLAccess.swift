@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaFeeds
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 extension NodeRuntime: SQLProvider {
     package func sql(for principal: Principal) -> any SQLAccess {
@@ -14,16 +15,19 @@ struct RuntimeSQLAccess: SQLAccess {
     let node: NodeRuntime
     /// Nil for the anonymous principal.
     let bearer: Bearer?
+    var parentSpan: ActiveSpan?
+
+    func traced(under span: ActiveSpan) -> Self { Self(node: node, bearer: bearer, parentSpan: span) }
 
     func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
-        try await node.transact(statements, by: bearer, timeout: timeout)
+        try await node.transact(statements, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init))
     }
 
     func transact(
         _ statements: [Statement], key: RequestKey?, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
-        node.transact(statements, key: key, by: bearer, timeout: timeout, answer: answer)
+        node.transact(statements, key: key, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init), answer: answer)
     }
 
     func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {

@@ -27,7 +27,7 @@ extension RuntimeSQLAccess: SessionSQLAccess {
         _ statements: [Statement], if conditions: WriteConditions,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
-        node.transact(statements, by: bearer, if: conditions, timeout: nil, answer: answer)
+        node.transact(statements, by: bearer, if: conditions, timeout: nil, span: parentSpan.map(CommitSpan.init), answer: answer)
     }
 
     func queryOnThisThread(_ statement: Statement, into sink: any RowSink, started: (@escaping @Sendable () -> Void) -> Void) {

@@ -2,6 +2,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 
 /// The client's side of an interactive transaction: a queue of requests for the thread that holds the transaction open.
 final class TransactionMailbox: SQLTransaction {
@@ -30,6 +31,7 @@ final class TransactionMailbox: SQLTransaction {
         var schema: SessionSchema
         var abortion: StoreError?
         var isRollingBack = false
+        var commitSpan: CommitSpan?
         var changeCounts: ChangeCounts?
         /// The time spent waiting for the client that `takeClientWait` has not returned yet, and the start of the current wait.
         var clientWait = Duration.zero
@@ -97,8 +99,12 @@ final class TransactionMailbox: SQLTransaction {
         waiting?.fail(.interrupted)
     }
 
+    var commitSpan: CommitSpan? { state.withLock { $0.commitSpan } }
+
+    func traceCommit(under span: ActiveSpan) { state.withLock { $0.commitSpan = CommitSpan(under: span) } }
+
     func commit(with participant: (any CommitParticipant)?, answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void) {
-        post(.commit(participant, answer: answer))
+        post(.commit(participant, answer: commitSpan?.ending(before: answer) ?? answer))
     }
 
     func rollBack() {

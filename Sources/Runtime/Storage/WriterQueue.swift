@@ -28,6 +28,8 @@ struct WriterJob: Sendable {
     var isMerge = false
     /// Set for the transaction of a session.
     var conditions: WriteConditions?
+    /// Set for a sampled transaction.
+    var span: CommitSpan?
     let createdAt = Instant.coarseNow
     /// Set once a migration has made the job wait: when it stops retrying, and its last delay.
     var retry: (until: Instant, delay: Duration)?

@@ -29,6 +29,7 @@ extension WriterThread {
             answers.append((job, answer))
             return shared(job, statements, key)
         }
+        for index in results.indices { answers[index].0.span?.record(results[index], groupSize: results.count) }
         announce(results, store)
         for ((job, answer), result) in zip(answers, results) {
             if case .failure(let error) = result, error.isMigrationConflict, park(job) {
@@ -61,6 +62,7 @@ extension WriterThread {
             willBegin: { [self] in
                 enter(job)
                 texts = statements.makeIterator()
+                job.span?.leftQueue()
             }, willRun: { [gate] in gate.allow(job.timeout, for: texts.next()?.sql) }, didEnd: { [gate] in gate.leave() })
         transaction.accept = job.conditions?.accept
         return transaction

@@ -37,6 +37,7 @@ struct WriterLeaseDriver: LeaseDriver {
 
     func publish(_ results: [(lease: WriteLease.Ending, result: Result<TransactionOutcome, StoreError>)]) {
         for (ending, result) in results { ending.participant?.finish(isCommitted: (try? result.get()) != nil) }
+        for (ending, result) in results { ending.lease.mailbox.commitSpan?.record(result, groupSize: results.count) }
         writer.announce(results.map(\.result), store)
         for (ending, result) in results { ending.answer(result) }
     }

@@ -250,7 +250,7 @@ final class WriterThread: Sendable {
     ///   - answer: called once, on the writer thread in commit order, or immediately if the transaction is refused.
     func transact(
         _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
-        timeout: Duration?,
+        timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         if let timeout, timeout <= .zero { return answer(.failure(.interrupted)) }
@@ -259,7 +259,7 @@ final class WriterThread: Sendable {
             answer(result)
         }
         var job = WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer)
-        job.conditions = conditions
+        (job.conditions, job.span) = (conditions, span)
         submit(job, to: .local)
     }
 

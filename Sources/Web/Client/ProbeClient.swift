@@ -11,10 +11,14 @@ import PatinaIO
 public struct ProbeClient: Sendable {
     private let loop: EventLoop
     private let client: AsyncHTTPClient
+    private let takesOldServers: Bool
 
     /// - Parameter loop: must outlive the client and its responses.
-    public init(loop: EventLoop = .shared) {
-        self.loop = loop
+    public init(loop: EventLoop = .shared) { self.init(loop: loop, takesOldServers: true) }
+
+    /// - Parameter takesOldServers: false for requests that carry secrets.
+    package init(loop: EventLoop, takesOldServers: Bool) {
+        (self.loop, self.takesOldServers) = (loop, takesOldServers)
         client = AsyncHTTPClient(loop: loop)
     }
 
@@ -84,7 +88,8 @@ public struct ProbeClient: Sendable {
         var failure: HTTPClientError?
         for (number, endpoint) in endpoints.enumerated() {
             do throws(HTTPClientError) {
-                return try await attempt(endpoint.takingOldServers, max(.milliseconds(1), (deadline - .now) / (endpoints.count - number)))
+                let endpoint = takesOldServers ? endpoint.takingOldServers : endpoint
+                return try await attempt(endpoint, max(.milliseconds(1), (deadline - .now) / (endpoints.count - number)))
             } catch {
                 guard case .unreachable = error else { throw error }
                 failure = failure ?? error

@@ -27,7 +27,10 @@ package struct SwarmFeature: Sendable {
     /// What only real agents run. The manual's section on the simulator's limits says why. Datagram copies need more nodes
     /// than the swarm draws, so `networks/lossy-long-links.toml` covers them.
     package static let leftOut = (
-        bits: ["compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI", "storedExpressions", "datagramCopies"],
+        bits: [
+            "compression", "packedDigits", "sessionDictionaries", "surveys", "openAPI", "storedExpressions", "datagramCopies",
+            "traceContexts",
+        ],
         recordKinds: [] as [String]
     )
 

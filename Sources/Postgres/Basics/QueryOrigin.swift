@@ -1,0 +1,40 @@
+import PatinaCore
+import PatinaIO
+import PatinaTracing
+import PatinaWeb
+
+/// What a span needs to know of a query text: the client's trace context and the kind of statement.
+final class QueryOrigin {
+    private static let operations = Set(
+        """
+        ABORT ALTER ANALYZE BEGIN CLOSE COMMENT COMMIT COPY CREATE DEALLOCATE DECLARE DELETE DISCARD DROP END EXECUTE EXPLAIN FETCH INSERT \
+        LISTEN LOCK MOVE NOTIFY PREPARE RELEASE REPLACE RESET ROLLBACK SAVEPOINT SELECT SET SHOW START TABLE TRUNCATE UNLISTEN UPDATE \
+        VACUUM VALUES WITH
+        """.split(separator: " "))
+    private static let keywordBytes = 15
+
+    private let firstWord: String
+    private var client: (context: SpanContext, expiry: Instant)?
+
+    /// Removes the comment with the context from the text, so that the caches of plans recognize the query.
+    init(extractingFrom text: inout String) {
+        if let comment = SQLComment(in: text) {
+            text = comment.query
+            let context = SpanContext(traceparent: comment.traceparent, tracestate: QueryPairs.decoded(comment.tracestate[...]))
+            client = context.map { ($0, .coarseNow + TraceLimits.contextLifetime) }
+        }
+        firstWord = text.withUTF8 { bytes in
+            let start = bytes.drop { $0 <= 0x20 || $0 == UInt8(ascii: "(") }.prefix(Self.keywordBytes)
+            return String(decoding: start.prefix { ($0 | 0x20) &- UInt8(ascii: "a") < 26 }, as: UTF8.self)
+        }
+    }
+
+    /// It expires, because a prepared statement can outlive the request that prepared it.
+    var parent: SpanContext? { client.flatMap { Instant.coarseNow < $0.expiry ? $0.context : nil } }
+
+    /// Only known keywords are exported, because a text that is not SQL could be anything.
+    var operation: String? {
+        let word = firstWord.uppercased()
+        return Self.operations.contains(word[...]) ? word : nil
+    }
+}

@@ -206,7 +206,8 @@ let package = Package(
             name: "ProtocolTests", dependencies: ["PatinaCore", "PatinaProtocol", "PatinaTracing"], path: "Tests/Protocol",
             swiftSettings: strict),
         .testTarget(
-            name: "TracingTests", dependencies: ["PatinaTracing", "PatinaOTLP", "PatinaProtocol", "PatinaJSON", "PatinaWeb", "TestSupport"],
+            name: "TracingTests",
+            dependencies: ["PatinaTracing", "PatinaOTLP", "PatinaProtocol", "PatinaJSON", "PatinaWeb", "TestSupport"],
             path: "Tests/Tracing", swiftSettings: strict),
         .target(
             name: "RandomCases", dependencies: ["PatinaProtocol", "PatinaStore", "PatinaSimScenario", "CSQLite"],

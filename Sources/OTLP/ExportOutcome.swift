@@ -28,7 +28,8 @@ enum ExportOutcome: Hashable, Sendable {
         switch response.value(of: "grpc-status").flatMap({ Int($0) }) {
         case nil where response.status < 300: self = .answered(rejected: .max, reason: "the response is not a gRPC response")
         // A compression flag and a length precede the message.
-        case nil, 0?: self.init(httpStatus: response.status, retryAfter: response.value(of: "retry-after"), body: response.body.dropFirst(5))
+        case nil, 0?:
+            self.init(httpStatus: response.status, retryAfter: response.value(of: "retry-after"), body: response.body.dropFirst(5))
         case let code?:
             let reason = "gRPC status \(code): \(QueryPairs.decoded((response.value(of: "grpc-message") ?? "")[...]))"
             let delay = response.value(of: "grpc-status-details-bin").flatMap(Self.retryDelay)

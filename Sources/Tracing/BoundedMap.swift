@@ -13,7 +13,10 @@ struct BoundedMap<Key: Hashable, Element> {
     subscript(key: Key) -> Element? {
         get { elements[key] }
         set {
-            guard let newValue else { return elements[key] = nil }
+            guard let newValue else {
+                elements[key] = nil
+                return
+            }
             guard elements.updateValue(newValue, forKey: key) == nil else { return }
             order.append(key)
             if order.count > limit, let oldest = order.popFirst() { elements[oldest] = nil }

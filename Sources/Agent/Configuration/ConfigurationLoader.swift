@@ -250,7 +250,9 @@ extension AgentConfiguration {
             guard isSection || KnownKeys.find(path) != nil else {
                 let variable = entry.value.variable
                 // `PostgresConfiguration` keeps the port closed instead of stopping the agent.
-                if !path.starts(with: ["api", "pg"]), !Settings.isInTracingSection(path), let meant = SecurityKeys.meant(by: path, entry.value) {
+                if !path.starts(with: ["api", "pg"]), !Settings.isInTracingSection(path),
+                    let meant = SecurityKeys.meant(by: path, entry.value)
+                {
                     throw .unknownGuard(key: name, meant: meant, origin: variable.map { "environment variable \($0)" } ?? file)
                 }
                 let hint = KnownKeys.nearest(to: path).map { "; did you mean \($0)?" } ?? ""

@@ -10,7 +10,8 @@ extension AgentConfiguration {
     func makeTracer() -> Tracer? {
         guard let tracing else { return nil }
         return Tracer(
-            sampler: tracing.sampler, queueSize: tracing.queueSize, seed: .random(in: 0 ... .max), now: { .now }, wallClock: systemWallClock)
+            sampler: tracing.sampler, queueSize: tracing.queueSize, seed: .random(in: 0 ... .max), now: { .now }, wallClock: systemWallClock
+        )
     }
 
     func startSpanExporter(for node: any AgentNode, _ log: AgentLog) -> SpanExporter? {
@@ -21,6 +22,7 @@ extension AgentConfiguration {
         ]
         resource["host.name"] = gossip.hostName ?? Environment.hostName
         resource["cloud.region"] = gossip.region
-        return SpanExporter(tracer.queue, tracing, resource: resource, userAgent: "patina/\(build)", logger: log.logger(label: "patina.agent"))
+        return SpanExporter(
+            tracer.queue, tracing, resource: resource, userAgent: "patina/\(build)", logger: log.logger(label: "patina.agent"))
     }
 }

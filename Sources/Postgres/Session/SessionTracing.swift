@@ -18,7 +18,9 @@ final class SessionTracing {
             try record(origin, in: session) { try session.handle(.query(text)) }
         case .parse(let name, var text, let types):
             let origin = QueryOrigin(extractingFrom: &text)
-            do { try session.handle(.parse(name: name, text: text, types: types)) } catch { try record(origin, in: session) { throw error } }
+            do { try session.handle(.parse(name: name, sql: text, parameterTypes: types)) } catch {
+                try record(origin, in: session) { throw error }
+            }
             session.prepared[name]?.origin = origin
         case .bind(let request):
             let origin = session.prepared[request.statement]?.origin

@@ -210,7 +210,9 @@ public final class NodeRuntime: Sendable {
         try await transact(statements, by: nil, timeout: timeout)
     }
 
-    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?, span: CommitSpan? = nil) async throws(StoreError) -> TransactionOutcome {
+    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?, span: CommitSpan? = nil) async throws(StoreError)
+        -> TransactionOutcome
+    {
         let id = JobID.next()
         let result: Result<TransactionOutcome, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in

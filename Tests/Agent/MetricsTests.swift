@@ -18,7 +18,7 @@ import Testing
 
     @Test("metrics: the documentation has their tables, and no name stands twice")
     func documentation() throws {
-        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/guides/monitoring.md")
+        let page = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appendingPathComponent("../../docs/reference/metrics.md")
         let text = try String(contentsOf: page.standardized, encoding: .utf8)
         for metrics in [PrometheusMetric.ours, PrometheusMetric.ofProcess, PrometheusMetric.ofCorrosion] {
             let isThere = text.contains(PrometheusMetric.table(metrics))

@@ -16,6 +16,8 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "docs"))
 import content
 from conversion import Converter
 
+MAX_GUIDE_BYTES = 10_000
+
 
 def check_refused(action: Callable[[], object], path: str) -> None:
     try:
@@ -56,6 +58,13 @@ def test_named_paths(workspace: Workspace) -> None:
     named = {path for text in texts for path in re.findall(r"(?:docs|Sources)/[\w/-]+\.md|scenarios/[\w/-]+\.toml", text)}
     check(named, "no path was found")
     check_equal(named - set(content.files(workspace.root)), set(), "paths that are not shipped")
+
+
+def test_guide_sizes(workspace: Workspace) -> None:
+    """A guide stays short enough to read in one go. What readers only look up belongs in the reference."""
+    sizes = {page.name: page.stat().st_size for page in workspace.root.glob("docs/guides/*.md")}
+    check(sizes, "no guide was found")
+    check_equal({name: size for name, size in sizes.items() if size > MAX_GUIDE_BYTES}, {}, f"guides over {MAX_GUIDE_BYTES} bytes")
 
 
 def test_conversion(workspace: Workspace) -> None:

@@ -136,7 +136,7 @@ scrape_configs:
         def holds(query: str = query) -> bool:
             return has_lag() and bool(ask_prometheus(port, query))
         wait_until(holds, PATIENCE, query, pause=0.2)
-    manual = (workspace.root / "docs/guides/monitoring.md").read_text()
+    manual = (workspace.root / "docs/reference/metrics.md").read_text()
     documented = set(re.findall(r"\w+", " ".join(re.findall(r"(?m)^\| (`.*?`) \| (?:gauge|counter|histogram|summary) ", manual))))
     series = ask_prometheus(port, '{__name__=~"(patina|corro|process)_.*"}')
     stored = {re.sub("(?<=lag_seconds)_.*", "", each["metric"]["__name__"]) for each in series}

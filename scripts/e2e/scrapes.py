@@ -41,9 +41,9 @@ def counted(port: int) -> Scrape:
 
 
 def as_listed(name: str) -> Callable[[Cluster], None]:
-    """An agent has the metric, with Corrosion's type and labels, if and only if docs/guides/monitoring.md lists it."""
+    """An agent has the metric, with Corrosion's type and labels, if and only if docs/reference/metrics.md lists it."""
     def verify(cluster: Cluster) -> None:
-        page = (HERE.parents[1] / "docs/guides/monitoring.md").read_text()
+        page = (HERE.parents[1] / "docs/reference/metrics.md").read_text()
         found = counted(cluster.metrics_ports[0])
         if f"`{name}`" not in page:
             return check(name not in found.kinds, "it is there")

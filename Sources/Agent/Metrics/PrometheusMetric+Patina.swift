@@ -27,7 +27,7 @@ extension PrometheusMetric {
             count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_quarantined", .gauge,
-            "versions, rows and templates that are [quarantined](quarantine.md) because they crashed the agent",
+            "versions, rows and templates that are [quarantined](../guides/quarantine.md) because they crashed the agent",
             count: { UInt64($0.status.quarantined) }),
         PrometheusMetric(
             "patina_refused_certificates_total", .counter, by: ["reason"],

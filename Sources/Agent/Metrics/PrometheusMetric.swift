@@ -1,6 +1,6 @@
 import PatinaAccess
 
-/// The declaration of one Prometheus metric, from which both the scrape output and the tables in `docs/guides/monitoring.md` are generated.
+/// The declaration of one Prometheus metric, from which both the scrape output and the tables in `docs/reference/metrics.md` are generated.
 /// To add one, extend `ours` or add a `StatusMetric`, which is exported automatically.
 struct PrometheusMetric: Sendable {
     enum Kind: String, Sendable { case gauge, counter, histogram, summary }
@@ -115,7 +115,7 @@ extension PrometheusMetric {
         return buckets + [Series(is: histogram.seconds).named("_sum"), Series(is: count).named("_count")]
     }
 
-    /// A table of `docs/guides/monitoring.md`.
+    /// A table of `docs/reference/metrics.md`.
     static func table(_ metrics: [PrometheusMetric]) -> String {
         let rows = metrics.map { metric in
             let names = ([metric.name] + metric.aliases).map { "`\($0)`" }.joined(separator: ", ")

@@ -334,7 +334,6 @@ struct ConfigurationTests {
             Set(try parse(text).warnings) == [
                 "gossip.broadcast is accepted, but has no effect in this version",
                 "perf.processing_queue_len is accepted, but has no effect in this version", "unknown key perf.anything is ignored",
-                "telemetry.open-telemetry is accepted, but has no effect in this version",
             ])
     }
 

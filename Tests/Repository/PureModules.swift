@@ -14,7 +14,7 @@ enum PureModules {
     }
 
     /// Discovery and Trust have tasks, but start them only through their host, which runs them in a fixed order in the simulator.
-    private static let synchronous: Set = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Sim"]
+    private static let synchronous: Set = ["Core", "Protocol", "SQLite", "Schema", "Store", "Feeds", "Host", "Tracing", "Sim"]
 
     /// Identifiers are matched as whole words; a pattern that ends in `(` or `.` matches as it stands.
     static let bans: [Ban] = [

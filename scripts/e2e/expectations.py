@@ -98,6 +98,8 @@ class Cluster:
                 text = re.sub(rf"\b{name}\b", other, text)
             self.keys |= set(leaves(tomllib.loads(text)))
             agent.configuration.write_text(text)
+            # The default endpoint could be a real collector on this machine.
+            agent.environment["OTEL_SDK_DISABLED"] = "true"
             self.agents.append(agent.start())
         wait_until(lambda: self.agents[0].client().request("GET", "/v1/health").json["response"]["members"] == 3, 20, "three members")
         token = ["authorization: Bearer sesame"]

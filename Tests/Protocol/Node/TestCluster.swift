@@ -58,6 +58,9 @@ final class TestCluster {
     var cutsBytes = false
     /// A look at every effect before it is carried out; returns false to swallow it.
     var filter: ((Int, Effect) -> Bool)?
+    /// A layer between each node and the network. `trace` shows the node's side of it.
+    var incoming: ((Int, Event, Instant) -> Event)?
+    var outgoing: ((Int, Effect, Instant) -> Effect)?
 
     private(set) var measurements: [Measurement] = []
     var keepsMeasurements = true
@@ -145,6 +148,7 @@ final class TestCluster {
 
     func handle(_ event: Event, at number: Int) {
         handled += 1
+        let event = incoming?(number, event, now) ?? event
         var effects = Effects()
         if case .sessionOpened(let id, _) = event { opened.insert(End(member: number, life: members[number].life, session: id)) }
         members[number].node.handle(event, now: now, into: &effects)
@@ -152,7 +156,7 @@ final class TestCluster {
         if tracesEffects { trace.combine("\(now) \(number) \(event) -> \(effects.items)") }
         effects.drain { effect in
             if case .openSession(let id, _) = effect { opened.insert(End(member: number, life: members[number].life, session: id)) }
-            if filter?(number, effect) ?? true { carryOut(effect, of: number) }
+            if filter?(number, effect) ?? true { carryOut(outgoing?(number, effect, now) ?? effect, of: number) }
         }
     }
 

@@ -324,7 +324,7 @@ bench-store-beside: deps ## The same for this store and that of an earlier commi
 bench-subscriptions: release ## Measure how soon subscribers hear of a write, and what they cost (OPTIONS="--seconds 5")
 	python3 scripts/measure/subscriptions.py --patina $(RELEASE) $(OPTIONS)
 
-measure-tracing: release ## The cost of tracing, off and sampled; OPTIONS="--previous EXECUTABLE"
+bench-tracing: deps release ## Measure what tracing costs, off and sampled (OPTIONS="--previous EXECUTABLE")
 	python3 scripts/measure/tracing.py --patina $(RELEASE) $(OPTIONS)
 
 bench-http: deps release ## Measure the HTTP API beside nginx (OPTIONS="--seconds 10 --rounds 5")

@@ -22,7 +22,8 @@ import Testing
 
     @Test("tracing: a section that older releases ignored is at most a warning")
     func lenient() throws {
-        for rest in [" = false", " = [1]", ".exporter = 'x'", ".exporter.endpoint = ''", ".exporter.protocol = 'udp'", ".sample_ratio = 2"] {
+        for rest in [" = false", " = [1]", ".exporter = 'x'", ".exporter.endpoint = ''", ".exporter.protocol = 'udp'", ".sample_ratio = 2"]
+        {
             let found = try parse("open-telemetry" + rest)
             #expect(found.tracing == nil && found.warnings.count == 1, "\(rest)")
         }

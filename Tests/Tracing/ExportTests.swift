@@ -11,7 +11,9 @@ import Testing
     private func read(_ variables: [String: String], endpoint: String? = nil) -> (settings: ExportSettings?, warnings: [String]) {
         var warnings: [String] = []
         let environment = Dictionary(uniqueKeysWithValues: variables.map { ("OTEL_" + $0.replacing("*", with: "EXPORTER_OTLP_"), $1) })
-        return (ExportSettings(endpoint: endpoint, wireProtocol: nil, sampleRatio: nil, environment: environment, warnings: &warnings), warnings)
+        return (
+            ExportSettings(endpoint: endpoint, wireProtocol: nil, sampleRatio: nil, environment: environment, warnings: &warnings), warnings
+        )
     }
 
     @Test("OTLP settings: endpoints follow the exporter specification, and the file comes first")
@@ -23,7 +25,8 @@ import Testing
             (["*ENDPOINT": "http://a", "*TRACES_ENDPOINT": "https://[::1]"], nil, "grpc true ::1 443 /"),
             (["*ENDPOINT": "c:1"], nil, "grpc true c 1 /v1/traces"),
             (["*ENDPOINT": "c:1", "*INSECURE": "True"], nil, "grpc false c 1 /v1/traces"),
-            (["*TRACES_ENDPOINT": "http://a"], "http://b:4318", "http false b 4318 /v1/traces"), ([:], "http://b/own", "grpc false b 80 /own"),
+            (["*TRACES_ENDPOINT": "http://a"], "http://b:4318", "http false b 4318 /v1/traces"),
+            ([:], "http://b/own", "grpc false b 80 /own"),
         ]
         for (variables, endpoint, expected) in cases {
             let found = try #require(read(variables, endpoint: endpoint).settings)
@@ -46,7 +49,8 @@ import Testing
     @Test("OTLP settings: an invalid value gives one warning, which does not quote it")
     func invalid() {
         for (name, value) in [
-            ("*HEADERS", "a=secret%0A"), ("*HEADERS", "secret"), ("*TIMEOUT", "-1"), ("TRACES_SAMPLER_ARG", "nan"), ("*PROTOCOL", "http/json"),
+            ("*HEADERS", "a=secret%0A"), ("*HEADERS", "secret"), ("*TIMEOUT", "-1"), ("TRACES_SAMPLER_ARG", "nan"),
+            ("*PROTOCOL", "http/json"),
             ("BSP_MAX_QUEUE_SIZE", "0"), ("*ENDPOINT", "http://user:secret@host"), ("*ENDPOINT", "unix:///secret"),
         ] {
             let (settings, warnings) = read([name: value, "TRACES_SAMPLER": "parentbased_traceidratio"])
@@ -68,10 +72,13 @@ import Testing
 
 @Suite struct ExportOutcomeTests {
     private let partialSuccess: [UInt8] = [0x0A, 6, 0x08, 3, 0x12, 2, 0x6E, 0x6F]
-    private let retryInfo: [UInt8] = [0x1A, 48, 0x0A, 40] + Array("type.googleapis.com/google.rpc.RetryInfo".utf8) + [0x12, 4, 0x0A, 2, 8, 30]
+    private let retryInfo: [UInt8] =
+        [0x1A, 48, 0x0A, 40] + Array("type.googleapis.com/google.rpc.RetryInfo".utf8) + [0x12, 4, 0x0A, 2, 8, 30]
 
     private func grpc(_ code: Int, details: [UInt8] = [], message: [UInt8] = []) -> ExportOutcome {
-        let fields = [HeaderField("grpc-status", "\(code)"), HeaderField("grpc-status-details-bin", Base64.text(details).filter { $0 != "=" })]
+        let fields = [
+            HeaderField("grpc-status", "\(code)"), HeaderField("grpc-status-details-bin", Base64.text(details).filter { $0 != "=" }),
+        ]
         return ExportOutcome(grpc: HTTP2Response(status: 200, fields: fields, body: [0, 0, 0, 0, 0] + message))
     }
 

@@ -15,8 +15,11 @@ func mutations(of text: String, count: Int = 2_000) -> [String] {
 @Suite struct SpanContextTests {
     @Test("traceparent: the rules of W3C Trace Context")
     func traceparent() {
-        let expected = SpanContext(traceHigh: 0x4bf9_2f35_77b3_4da6, traceLow: 0xa3ce_929d_0e0e_4736, spanID: 0xf0_67aa_0ba9_02b7, isSampled: true)
-        for text in [example, "cc\(example.dropFirst(2))-future", "\(example.dropLast())9"] { #expect(SpanContext(traceparent: text) == expected) }
+        let expected = SpanContext(
+            traceHigh: 0x4bf9_2f35_77b3_4da6, traceLow: 0xa3ce_929d_0e0e_4736, spanID: 0xf0_67aa_0ba9_02b7, isSampled: true)
+        for text in [example, "cc\(example.dropFirst(2))-future", "\(example.dropLast())9"] {
+            #expect(SpanContext(traceparent: text) == expected)
+        }
         #expect(SpanContext(traceparent: "\(example.dropLast())2")?.isSampled == false)
         let zeros = String(repeating: "0", count: 16)
         for text in [
@@ -28,7 +31,8 @@ func mutations(of text: String, count: Int = 2_000) -> [String] {
     @Test("tracestate: it is normalized, cut between members, and dropped if it is invalid")
     func tracestate() {
         let long = "a=" + String(repeating: "x", count: 256)
-        for (text, expected) in [(" a=1 ,, b@c=x y\t", "a=1,b@c=x y"), ("a=1,B=2", ""), ("a", ""), ("a=é", ""), ("\(long),b\(long)", long)] {
+        for (text, expected) in [(" a=1 ,, b@c=x y\t", "a=1,b@c=x y"), ("a=1,B=2", ""), ("a", ""), ("a=é", ""), ("\(long),b\(long)", long)]
+        {
             #expect(SpanContext(traceparent: example, tracestate: text)?.state == expected)
         }
     }
@@ -77,7 +81,9 @@ func mutations(of text: String, count: Int = 2_000) -> [String] {
 }
 
 @Suite struct TracerTests {
-    private func tracer(_ sampler: TraceSampler) -> Tracer { Tracer(sampler: sampler, queueSize: 10, seed: 1, now: { .zero }, wallClock: { 0 }) }
+    private func tracer(_ sampler: TraceSampler) -> Tracer {
+        Tracer(sampler: sampler, queueSize: 10, seed: 1, now: { .zero }, wallClock: { 0 })
+    }
 
     @Test("sampling: the ratio applies to new traces, and the parent decides for others")
     func sampling() {

@@ -73,7 +73,7 @@ def main() -> None:
         pairs[SAMPLED] = Pair(workspace, parsed.patina, f"http://127.0.0.1:{receiver.ports['grpc']}")
         if parsed.previous:
             pairs["previous"] = Pair(workspace, parsed.previous)
-        for title, send in (("HTTP write and its merge", Pair.write), ("HTTP query", Pair.query), ("PostgreSQL query", Pair.query_postgres)):
+        for title, send in (("HTTP write and merge", Pair.write), ("HTTP query", Pair.query), ("PostgreSQL query", Pair.query_postgres)):
             measure(pairs, send, 1)
             cost = measure(pairs, send, parsed.seconds)
             rows.append([title, f"{cost['off'] * 1e6:.1f} µs", *(f"{cost[new] / cost[old] - 1:+.1%}" for new, old in comparisons)])

@@ -49,7 +49,7 @@ private final class TracedStory {
         cluster.run(for: .milliseconds(100))
     }
 
-    var hash: Fingerprint { cluster.trace.finalize() }
+    var hash: Fingerprint { cluster.trace.finish() }
 }
 
 @Suite struct PeerTracingTests {
@@ -107,7 +107,9 @@ private final class TracedStory {
         let chunk = Chunk(id: id, timestamp: HybridTimestamp(ntp64: 1), body: Array(repeating: 0, count: size))
         var writer = Envelope(cluster: 7, kind: .broadcast).writer()
         writer.write(.eager, hops: 1, chunk: EncodedChunk(chunk).bytes)
-        guard case .sendDatagram(_, let sent) = layer.outgoing(.sendDatagram(to: peer, bytes: writer.bytes), now: now) else { return ([], [0]) }
+        guard case .sendDatagram(_, let sent) = layer.outgoing(.sendDatagram(to: peer, bytes: writer.bytes), now: now) else {
+            return ([], [0])
+        }
         return (writer.bytes, sent)
     }
 
@@ -138,7 +140,8 @@ private final class TracedStory {
             let (id, bytes) = (SessionID(.peer, number), mutator.mutate(sent))
             _ = layer.incoming(.event(.sessionOpened(id, from: peer)), now: .zero)
             _ = layer.incoming(.event(.sessionReceived(id, bytes: mutator.mutate(opening))), now: .zero)
-            if case .event(.messageReceived(_, let passed)) = layer.incoming(.event(.messageReceived(from: peer, bytes: bytes)), now: .zero) {
+            if case .event(.messageReceived(_, let passed)) = layer.incoming(.event(.messageReceived(from: peer, bytes: bytes)), now: .zero)
+            {
                 #expect(passed.count <= bytes.count)
             }
         }

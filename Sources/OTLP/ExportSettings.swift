@@ -50,13 +50,18 @@ package struct ExportSettings: Hashable, Sendable {
         _ = variables.read("*COMPRESSION", "none, because requests are not compressed") { $0.lowercased() == "none" ? true : nil }
         caFile = variables["*CERTIFICATE"]
         clientFiles = variables["*CLIENT_CERTIFICATE"].map { TLSKeyFiles(certificate: $0, key: variables["*CLIENT_KEY"] ?? $0) }
+        if !url.isSecure, caFile != nil || clientFiles != nil {
+            warnings.append("traces are sent without TLS although a certificate is set: use an https:// endpoint")
+        } else if clientFiles == nil, variables["*CLIENT_KEY"] != nil {
+            warnings.append("\(variables.fullName("*CLIENT_KEY")) is ignored: also set OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE")
+        }
         var attributes = variables.read("RESOURCE_ATTRIBUTES", "a list such as name=value,other=value", Self.pairs) ?? []
         if let name = variables["SERVICE_NAME"] { attributes.append(("service.name", name)) }
         resource = Dictionary(attributes) { $1 }
 
         let milliseconds = variables.integer("*TIMEOUT", in: 0...Self.maximumMilliseconds) ?? 10_000
         timeout = .milliseconds(milliseconds == 0 ? Self.maximumMilliseconds : milliseconds)
-        batchDelay = .milliseconds(variables.integer("BSP_SCHEDULE_DELAY", in: 1...Self.maximumMilliseconds) ?? 5_000)
+        batchDelay = .milliseconds(max(1, variables.integer("BSP_SCHEDULE_DELAY", in: 0...Self.maximumMilliseconds) ?? 5_000))
         queueSize = variables.integer("BSP_MAX_QUEUE_SIZE", in: 1...262_144) ?? 10_240
         batchSize = variables.integer("BSP_MAX_EXPORT_BATCH_SIZE", in: 1...4_096) ?? 512
         sampler = sampleRatio.map { TraceSampler(ratio: $0) } ?? Self.sampler(&variables)

@@ -24,7 +24,8 @@ package final class SpanExporter: Sendable {
     private let task = Mutex<Task<Void, Never>?>(nil)
     /// Completed to end the current wait for a full batch.
     private let batchReady = Mutex(OneShot<Void>())
-    private let nextWarning = Mutex(Instant.zero)
+    /// When each warning may be logged again.
+    private let nextWarning = Mutex<[String: Instant]>([:])
 
     /// Starts exporting.
     ///
@@ -79,6 +80,7 @@ package final class SpanExporter: Sendable {
                 warn("cannot export traces; check the collector's address and protocol", reason)
                 guard stopping.current == nil, let delay = delays.popFirst() else {
                     queue.count { $0.undelivered += batch.count }
+                    _ = await stopping.wait(atMost: min(Self.maximumDelay, requested))
                     return false
                 }
                 _ = await stopping.wait(atMost: min(Self.maximumDelay, max(requested, delay * Double.random(in: 0.8...1.2))))
@@ -87,8 +89,8 @@ package final class SpanExporter: Sendable {
     }
 
     private func warn(_ message: String, _ reason: String) {
-        guard nextWarning.withLock({ $0 <= .now }), !Task.isCancelled else { return }
-        nextWarning.withLock { $0 = .now + Self.warningInterval }
+        guard nextWarning.withLock({ $0[message, default: .zero] <= .now }), !Task.isCancelled else { return }
+        nextWarning.withLock { $0[message] = .now + Self.warningInterval }
         let reason = String(decoding: reason.utf8.prefix(Self.reasonBytes), as: UTF8.self)
         logger.warning(
             "\(message)", metadata: ["collector": "\(settings.url)", "protocol": settings.wireProtocol.rawValue, "reason": reason])

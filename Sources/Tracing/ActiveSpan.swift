@@ -72,9 +72,12 @@ package final class ActiveSpan: Sendable {
         tracer.writes.withLock { _ = $0.insert(context, for: version, now: now) }
     }
 
+    /// Marks the span as failed without ending it.
+    package func fail(_ errorType: String) { record.withLock { $0?.errorType = errorType } }
+
     package func end(errorType: String? = nil, at instant: Instant? = nil) {
         guard var finished = record.withLock({ $0.take() }) else { return }
-        (finished.duration, finished.errorType) = (max(.zero, (instant ?? tracer.now()) - began), errorType)
+        (finished.duration, finished.errorType) = (max(.zero, (instant ?? tracer.now()) - began), finished.errorType ?? errorType)
         tracer.queue.append(finished)
     }
 }

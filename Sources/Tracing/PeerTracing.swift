@@ -35,6 +35,7 @@ package final class PeerTracing {
         case .event(.sessionOpened(let id, let peer)): sessions[id] = Session(peer: peer)
         case .event(.sessionReceived(let id, let bytes)): return .event(.sessionReceived(id, bytes: received(bytes, in: id)))
         case .event(.sessionLost(let id)): end(id, errorType: "connection_lost")
+        case .event(.sessionFinished(let id)) where id.initiator == .node: end(id, errorType: "closed_by_peer")
         case .storeReplied(let token, let reply): merges.batchEnded(token, reply)
         default: break
         }
@@ -74,9 +75,9 @@ package final class PeerTracing {
     // MARK: Broadcast
 
     private func annotate(_ message: [UInt8], for peer: Address, _ limit: Int, _ now: Instant) -> [UInt8] {
-        guard Envelope.isBroadcast(message) else { return message }
+        guard Envelope.isBroadcast(message), peers[peer] != nil else { return message }
         let contexts = tracer.writes.withLock { $0.encoded(for: message, now: now) }
-        guard !contexts.isEmpty, peers[peer] != nil else { return message }
+        guard !contexts.isEmpty else { return message }
         let annotated = carrier.adding(contexts, toBroadcast: message)
         return annotated.count <= limit ? annotated : message
     }
@@ -99,16 +100,21 @@ package final class PeerTracing {
     }
 
     private func received(_ bytes: [UInt8], in id: SessionID) -> [UInt8] {
-        guard var session = sessions[id], !bytes.isEmpty else { return bytes }
+        guard var session = sessions[id] else { return bytes }
         var bytes = bytes
-        if session.span == nil {
+        // The envelope of a compressed session arrives alone.
+        let start = Envelope.overhead - session.receivedBytes
+        let isPastEnvelope = bytes.count > start
+        if session.span == nil, isPastEnvelope {
             var parent: SpanContext?
-            if var found = carrier.split(session: bytes) { (parent, bytes) = (try? SpanContext(from: &found.content), found.original) }
+            if var found = carrier.split(session: bytes, at: start) {
+                (parent, bytes) = (try? SpanContext(from: &found.content), found.original)
+            }
             // A client with tracing that sends no context has decided not to sample the session.
             if parent != nil || peers[session.peer] == nil { session.span = tracer.start("serve sync", .server, parent: parent) }
         }
         session.receivedBytes += bytes.count
-        sessions[id] = session.span == nil ? nil : session
+        sessions[id] = session.span == nil && isPastEnvelope ? nil : session
         return bytes
     }
 

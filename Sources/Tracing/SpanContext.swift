@@ -11,6 +11,9 @@ package struct SpanContext: Hashable, Sendable {
 }
 
 extension SpanContext {
+    /// Stands for a trace that the sampler has rejected, so that it rejects the children too.
+    package static let unsampled = SpanContext(traceHigh: 0, traceLow: 0, spanID: 0, isSampled: false)
+
     /// Nil if `traceparent` is invalid. An invalid `tracestate` is only left out.
     package init?(traceparent: String, tracestate: @autoclosure () -> String = "") {
         let text = Array(traceparent.utf8)

@@ -140,7 +140,7 @@ scrape_configs:
     documented = set(re.findall(r"\w+", " ".join(re.findall(r"(?m)^\| (`.*?`) \| (?:gauge|counter|histogram|summary) ", manual))))
     series = ask_prometheus(port, '{__name__=~"(patina|corro|process)_.*"}')
     stored = {re.sub("(?<=lag_seconds)_.*", "", each["metric"]["__name__"]) for each in series}
-    # These exist only while the PostgreSQL port is open, which postgres_server.py tests.
+    # These exist only with the PostgreSQL port or with tracing, which postgres_server.py and traces.py test.
     documented = {name for name in documented if not name.startswith(("patina_pg_", "patina_spans_"))}
     check_equal(stored ^ documented, set(), "metrics that only the manual, or only Prometheus, has")
     ours = "".join(line for line in scrape(west.port).text.splitlines(keepends=True) if not re.match("(# [A-Z]+ )?corro_", line))

@@ -104,7 +104,8 @@ def test_a_write_is_followed(workspace: Workspace) -> None:
     birch = traced(workspace, "birch", http, ash, EXPORTER_OTLP_PROTOCOL="http/protobuf")
     cedar = traced(workspace, "cedar", http, ash)
     cedar.edit('open-telemetry = "from-env"', f'open-telemetry.exporter = {{ endpoint = "{grpc}" }}')
-    ash.configure("gossip.compression", "enabled = true")
+    for agent in (ash, birch, cedar):
+        agent.configure("gossip.compression", "enabled = true")
     workspace.wait_for_members([agent.start() for agent in (ash, birch, cedar)])
     wait_for_feature(receiver, ash, 2)
     others, unsampled = ["birch", "cedar"], write(ash, Parent("00"))
@@ -137,6 +138,12 @@ def test_a_write_is_followed(workspace: Workspace) -> None:
         check_equal([(span["status"], span["error.type"]) for span in receiver.wait(parent=parent.id)], [(2, code)], line)
     failed = post(ash, "/v1/transactions", [f"DELETE FROM {SECRET}"], status=500)
     check_equal([span["error.type"] for span in receiver.wait(2, trace=failed.trace)], ["no_such_table"] * 2, "a failed transaction")
+    late = post(ash, "/v1/queries", f"SELECT json(column1) FROM (VALUES ('1'), ('{SECRET}'))")
+    check_equal(receiver.wait(parent=late.id)[0]["status"], 2, "a query that fails after its first row")
+    for line in ("START TRANSACTION", "-- name: Clear\nDELETE FROM shared", "END"):
+        converse(connection, line)
+    spans = receiver.wait(4, trace=receiver.wait(name="START")[0]["trace"])
+    check_equal([span["name"] for span in spans], ["START", "DELETE", "commit", "END"], "a transaction without a context")
     for path in ("/v1/queries", "/v1/subscriptions"):
         receiver.wait(parent=post(ash, path, f"SELECT id FROM rows WHERE payload = '{SECRET}'").id, name=f"POST {path}")
 
@@ -156,11 +163,12 @@ def test_a_write_is_followed(workspace: Workspace) -> None:
 
 
 def test_collector_responses(workspace: Workspace) -> None:
-    """Both protocols retry a transient failure, and count what the collector rejects."""
+    """Both protocols retry a transient failure, and count what the collector rejects. Requests exceed the HTTP/2 window."""
     receiver = Receiver(workspace)
     for protocol, port in receiver.ports.items():
         agent = traced(
             workspace, protocol[:4], f"http://127.0.0.1:{port}", EXPORTER_OTLP_PROTOCOL=protocol, BSP_MAX_EXPORT_BATCH_SIZE="1",
+            RESOURCE_ATTRIBUTES="padding=" + "x" * 100_000,
             EXPORTER_OTLP_HEADERS="x-script=reject%20partial%20retry", TRACES_SAMPLER="parentbased_always_off").start()
         first, second, third = (post(agent, "/v1/queries", "SELECT 1").id for _ in range(3))
         wait_until(lambda agent=agent: agent.metric("patina_spans_exported_total") == 1, TIMEOUT, "a span is exported")

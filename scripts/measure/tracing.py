@@ -81,7 +81,8 @@ def main() -> None:
     print_fragment(
         "The cost of tracing",
         f"CPU time of two agents per single-row request from one client, including the export of {exported} spans over gRPC. The "
-        f"comparison of two pairs without tracing shows the noise. Measured on {machine()}.",
+        f"comparison of two pairs without tracing shows the noise. A host with more peers examines more messages per write. "
+        f"Measured on {machine()}.",
         ["request", "off", *(f"{new}, against {old}" for new, old in comparisons)], rows)
 
 

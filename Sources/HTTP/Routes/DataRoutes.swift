@@ -53,7 +53,7 @@ extension APIHandler {
     }
 
     func handleQuery(_ call: Route.Call) throws {
-        let (query, exchange, limit) = (call.query, call.exchange, call.limit)
+        let (query, exchange, limit, span) = (call.query, call.exchange, call.limit, call.span)
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
         let statement = try StatementDecoder.statement(call.request.body)
         let position = try query.position()
@@ -70,12 +70,13 @@ extension APIHandler {
                             code: .timeout))
                 }
                 let answer = QueryResponseWriter(
-                    to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
+                    to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
                 exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
             }
             return exchange.onGone { task.cancel() }
         }
-        let answer = QueryResponseWriter(to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes)
+        let answer = QueryResponseWriter(
+            to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
         exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
     }
 

@@ -1,6 +1,7 @@
 import PatinaJSON
 import PatinaProtocol
 import PatinaStore
+import PatinaTracing
 import PatinaWeb
 
 /// Writes the result of a query as JSON lines and sends it from the reader thread.
@@ -21,6 +22,7 @@ final class QueryResponseWriter: RowSink, @unchecked Sendable {
     private let batchBytes: Int
     private let limit: ConcurrencyLimit
     private let inlineCodes: Bool
+    private let span: ActiveSpan?
     private let started = ContinuousClock.now
     @exclusivity(unchecked) private var lines: RowWriter
     @exclusivity(unchecked) private var rows: Int64 = 0
@@ -28,8 +30,11 @@ final class QueryResponseWriter: RowSink, @unchecked Sendable {
     @exclusivity(unchecked) private var isStream = false
 
     /// - Parameter limit: the query holds a slot here until it is prepared. A long response does not keep the slot.
-    init(to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm, inlineCodes: Bool = false) {
+    init(
+        to exchange: Exchange, batchBytes: Int, limit: ConcurrencyLimit, blobs: BlobForm, inlineCodes: Bool = false, span: ActiveSpan? = nil
+    ) {
         self.inlineCodes = inlineCodes
+        self.span = span
         self.exchange = exchange
         self.batchBytes = batchBytes
         self.limit = limit
@@ -71,6 +76,7 @@ final class QueryResponseWriter: RowSink, @unchecked Sendable {
         if !isStream, let error, error.isOverload { return exchange.respond(refusal(error)) }
         lines.line { line in
             if let error {
+                span?.fail(error.code.rawValue)
                 line.error(error.description, code: inlineCodes ? error.code : nil)
                 line.raw("\n")
             } else {

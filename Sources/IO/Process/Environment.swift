@@ -21,6 +21,7 @@ public enum Environment {
     /// might print it.
     public static func isSecret(_ variable: String) -> Bool {
         let name = variable.lowercased()
+        if name == "otel_exporter_otlp_headers" || name == "otel_exporter_otlp_traces_headers" { return true }
         guard ["api__", "consul__", "telemetry__"].contains(where: name.hasPrefix) else { return name == tokenVariable.lowercased() }
         return ["token", "bearer", "auth"].contains { name.contains($0) }
     }

@@ -24,8 +24,10 @@ final class QueryOrigin {
             client = context.map { ($0, .coarseNow + TraceLimits.contextLifetime) }
         }
         firstWord = text.withUTF8 { bytes in
-            let start = bytes.drop { $0 <= 0x20 || $0 == UInt8(ascii: "(") }.prefix(Self.keywordBytes)
-            return String(decoding: start.prefix { ($0 | 0x20) &- UInt8(ascii: "a") < 26 }, as: UTF8.self)
+            var rest = bytes.drop { $0 <= 0x20 }
+            // Generators such as sqlc name each query in a comment.
+            while rest.starts(with: "--".utf8) { rest = rest.drop { $0 != 0x0A }.drop { $0 <= 0x20 } }
+            return String(decoding: rest.prefix(Self.keywordBytes).prefix { ($0 | 0x20) &- UInt8(ascii: "a") < 26 }, as: UTF8.self)
         }
     }
 

@@ -38,12 +38,12 @@ final class SessionTracing {
     }
 
     private func record(_ origin: QueryOrigin?, in session: PostgresSession, _ body: () throws -> Void) throws {
-        let parent = origin?.parent
+        let (parent, inherited) = (origin?.parent, session.transaction.traceParent)
         // Drivers add no comment to COMMIT, so a statement without one belongs to the trace of its transaction.
-        span = tracer.start(origin?.operation ?? "postgresql", .server, parent: parent ?? session.transaction.traceParent)
+        span = tracer.start(origin?.operation ?? "postgresql", .server, parent: parent ?? inherited)
         defer {
             if session.transaction.block != .none {
-                if let parent { session.transaction.traceParent = parent }
+                if parent != nil || inherited == nil { session.transaction.traceParent = parent ?? span?.context ?? .unsampled }
                 if let span { session.transaction.lastSpan = span }
             }
             span = nil

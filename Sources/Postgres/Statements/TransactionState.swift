@@ -43,7 +43,7 @@ struct TransactionState {
     var isReadOnly = false
     var isDeferrable = false
     var hasQueried = false
-    /// The last trace context that the client sent in this transaction.
+    /// The last trace context that the client sent in this transaction, or else that of its first statement.
     var traceParent: SpanContext?
     /// The last sampled statement. It is the parent of a commit whose own request has no span.
     var lastSpan: ActiveSpan?

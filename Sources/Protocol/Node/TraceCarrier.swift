@@ -61,11 +61,12 @@ package struct TraceCarrier: Sendable {
         return writer.bytes
     }
 
-    /// Nil unless these first bytes of a session contain the whole frame of a trace context.
-    package func split(session bytes: [UInt8]) -> (content: ByteReader, original: [UInt8])? {
-        var reader = ByteReader(bytes.dropFirst(Envelope.overhead))
-        guard bytes.starts(with: syncEnvelope), var frame = try? reader.readRecord(), (try? frame.readByte()) == Self.frameKind
-        else { return nil }
-        return (frame, syncEnvelope + reader.rest)
+    /// Nil unless the bytes contain a session's whole first frame, and that is a trace context.
+    ///
+    /// - Parameter start: how many of the bytes belong to the envelope.
+    package func split(session bytes: [UInt8], at start: Int) -> (content: ByteReader, original: [UInt8])? {
+        var reader = ByteReader(bytes.dropFirst(start))
+        guard var frame = try? reader.readRecord(), (try? frame.readByte()) == Self.frameKind else { return nil }
+        return (frame, Array(bytes.prefix(start)) + reader.rest)
     }
 }

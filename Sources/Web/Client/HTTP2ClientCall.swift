@@ -32,7 +32,7 @@ final class HTTP2ClientCall: @unchecked Sendable {
     private var answer = HTTP2Response()
     private var answerBytes = 0
     private var frameBytes = 0
-    private var body: [UInt8] = []
+    private var body: ArraySlice<UInt8> = []
     private var result: Result<HTTP2Response, HTTPClientError>?
 
     init(_ content: Content, to endpoint: WebEndpoint) {
@@ -86,7 +86,7 @@ final class HTTP2ClientCall: @unchecked Sendable {
         ]
         let texts = (own + request.fields.map { ($0.name.lowercased(), $0.value) }).map { (Array($0.0.utf8), Array($0.1.utf8)) }
         var memory = texts.flatMap { $0.0 + $0.1 }
-        body = request.body ?? []
+        body = (request.body ?? [])[...]
         memory.withUnsafeMutableBufferPointer { memory in
             var position = memory.baseAddress
             let fields = texts.map { name, value in
@@ -99,7 +99,7 @@ final class HTTP2ClientCall: @unchecked Sendable {
                 guard let owner = HTTP2ClientCall.owner(owner), let buffer else { return Int(NGHTTP2_ERR_CALLBACK_FAILURE.rawValue) }
                 let part = owner.body.prefix(capacity)
                 UnsafeMutableRawBufferPointer(start: buffer, count: capacity).copyBytes(from: part)
-                owner.body.removeFirst(part.count)
+                owner.body = owner.body.dropFirst(part.count)
                 if owner.body.isEmpty { flags?.pointee |= NGHTTP2_DATA_FLAG_EOF.rawValue }
                 return part.count
             }
@@ -149,7 +149,10 @@ final class HTTP2ClientCall: @unchecked Sendable {
         nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks) { _, frame, owner in
             guard let header = frame?.pointee.hd, let owner = HTTP2ClientCall.owner(owner) else { return 0 }
             let isPong = header.type == NGHTTP2_PING.rawValue && header.flags & UInt8(NGHTTP2_FLAG_ACK.rawValue) != 0
-            if isPong { owner.result = owner.result ?? .success(owner.answer) }
+            // A server can finish its response without reading the whole request, and the stream then stays open.
+            let isResponse = header.type == NGHTTP2_HEADERS.rawValue || header.type == NGHTTP2_DATA.rawValue
+            let isEarlyEnd = isResponse && header.flags & UInt8(NGHTTP2_FLAG_END_STREAM.rawValue) != 0 && !owner.body.isEmpty
+            if isPong || isEarlyEnd { owner.result = owner.result ?? .success(owner.answer) }
             return 0
         }
         nghttp2_session_callbacks_set_on_stream_close_callback(callbacks) { _, _, code, owner in

@@ -130,6 +130,20 @@ private final class TracedStory {
         #expect(receiver.queue.take(atMost: 9).map(\.name) == ["merge"])
     }
 
+    @Test("tracing: a session's context is removed even if the envelope arrives alone", arguments: 0...4)
+    func splitEnvelope(cut: Int) {
+        let (layer, id) = (PeerTracing(receiver, for: Sample.configuration(1)), SessionID(.peer, 0))
+        let plain = Envelope(cluster: 7, kind: .sync).wrap([1, 14])
+        let sent = TraceCarrier(cluster: 7).adding(Array(repeating: 1, count: 24) + [0], toSession: plain)
+        _ = layer.incoming(.event(.sessionOpened(id, from: peer)), now: .zero)
+        for (bytes, expected) in [(sent[..<cut], plain[..<cut]), (sent[cut...], plain[cut...])] {
+            let input = layer.incoming(.event(.sessionReceived(id, bytes: Array(bytes))), now: .zero)
+            #expect(input == .event(.sessionReceived(id, bytes: Array(expected))))
+        }
+        _ = layer.outgoing(.finishSession(id), now: .zero)
+        #expect(receiver.queue.take(atMost: 9).map(\.parentID) == [0x0101_0101_0101_0101])
+    }
+
     @Test("tracing: mutated contexts from a peer never crash, and never make an input longer")
     func mutations() throws {
         let (layer, sent) = (PeerTracing(receiver, for: Sample.configuration(1)), try datagram().sent)

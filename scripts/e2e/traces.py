@@ -148,11 +148,9 @@ def test_a_write_is_followed(workspace: Workspace) -> None:
         receiver.wait(parent=post(ash, path, f"SELECT id FROM rows WHERE payload = '{SECRET}'").id, name=f"POST {path}")
 
     def has_connected_sync() -> bool:
+        ash.cli("cluster", "audit", expect=None)
         return bool({span["id"] for span in receiver.spans(name="sync")} & {span["parent"] for span in receiver.spans(name="serve sync")})
 
-    cedar.terminate()
-    write(ash)
-    cedar.start()
     wait_until(has_connected_sync, TIMEOUT, "a sync session has spans on both hosts", 0.2)
     receiver.wait(name="merge batch")
     wait_for_equal_dumps([ash, birch, cedar], TIMEOUT)

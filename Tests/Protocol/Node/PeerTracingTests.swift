@@ -38,7 +38,11 @@ private final class TracedStory {
         cluster.run(for: .seconds(5))
         (cluster.tracesEffects, cluster.lossPartsPerMillion) = (true, loss)
         for version in 1...4 as ClosedRange<UInt64> { write(version, chunks: version) }
-        cluster.run(for: .seconds(1))
+        // Lost broadcasts leave work for sync.
+        cluster.filter = { _, effect in if case .sendMessage(_, let bytes) = effect { !Envelope.isBroadcast(bytes) } else { true } }
+        cluster.transact(1)
+        cluster.run(for: .seconds(5))
+        cluster.filter = nil
     }
 
     func write(_ version: UInt64, chunks: UInt64, bytes: Int = 20) {
@@ -92,8 +96,10 @@ private final class TracedStory {
 }
 
 @Suite struct TracedMessageTests {
-    private let (sender, receiver) = (makeTracer(seed: 1), makeTracer(seed: 2))
-    private let (version, peer) = (ActorVersion(Sample.actor(0), 1), Sample.address(1))
+    private let sender = makeTracer(seed: 1)
+    private let receiver = makeTracer(seed: 2)
+    private let version = ActorVersion(Sample.actor(0), 1)
+    private let peer = Sample.address(1)
 
     /// A datagram with one sampled write, before and after the sender's layer.
     private func datagram(size: Int = 20, at now: Instant = .zero) throws -> (plain: [UInt8], sent: [UInt8]) {

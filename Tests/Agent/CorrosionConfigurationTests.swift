@@ -92,7 +92,7 @@ struct CorrosionConfigurationTests {
         "configuration: mistakes in keys without an effect end only who is called as corrosion (lines)",
         arguments: [
             "broadcast = 'loud'", "[gossip.broadcast.plumtree.eager_ratios]\nnear-pct = 50\nmid-pct = 50\nfar-pct = 50",
-            "[telemetry]\nopen-telemetry = 'from_env'", "[api.pg]\nreadonly = true", "[[api.pg]]\nreadonly = true", "[reaper.tables.t]",
+            "[telemetry]\nopen-telemetry = 'from-far'", "[api.pg]\nreadonly = true", "[[api.pg]]\nreadonly = true", "[reaper.tables.t]",
             "client_addr = '10.0.0.1:x'", "[reaper]\ncheck_interval = '1x'", "[reaper.tables]\nt = '7d'",
             "[perf]\nmax_sync_backoff = 'soon'",
         ])

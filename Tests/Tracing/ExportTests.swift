@@ -61,8 +61,10 @@ import Testing
 
     @Test("OTLP settings: mutated variables give a valid request or none")
     func mutatedVariables() throws {
-        for (url, headers) in zip(mutations(of: "https://collector:4318/a/b", count: 1_000), mutations(of: "a=b%20c,d=e")) {
-            guard let settings = read(["*ENDPOINT": url, "*HEADERS": headers]).settings else { continue }
+        let inputs = zip(mutations(of: "https://collector:4318/a/b", count: 1_000), mutations(of: "a=b%20c,d=e"))
+        let accepted = inputs.compactMap { read(["*ENDPOINT": $0, "*HEADERS": $1]).settings }
+        #expect(accepted.count > 100)
+        for settings in accepted {
             var request = ClientRequest("POST", settings.url.path, fields: settings.headers)
             request.host = settings.url.authority
             try request.check()

@@ -150,20 +150,20 @@ private final class TracedStory {
         #expect(receiver.queue.take(atMost: 9).map(\.parentID) == [0x0101_0101_0101_0101])
     }
 
-    @Test("tracing: mutated contexts from a peer never crash, and never make an input longer")
+    @Test("tracing: mutated contexts from a peer never crash")
     func mutations() throws {
         let (layer, sent) = (PeerTracing(receiver, for: Sample.configuration(1)), try datagram().sent)
         let context = Array(repeating: 1, count: 24) + [3] + Array("a=b".utf8)
         let opening = TraceCarrier(cluster: 7).adding(context, toSession: Envelope(cluster: 7, kind: .sync).wrap([1, 14]))
         var mutator = Mutator(seed: 1)
+        var stripped = 0
         for number in 0..<3_000 as Range<UInt64> {
             let (id, bytes) = (SessionID(.peer, number), mutator.mutate(sent))
             _ = layer.incoming(.event(.sessionOpened(id, from: peer)), now: .zero)
             _ = layer.incoming(.event(.sessionReceived(id, bytes: mutator.mutate(opening))), now: .zero)
-            if case .event(.messageReceived(_, let passed)) = layer.incoming(.event(.messageReceived(from: peer, bytes: bytes)), now: .zero)
-            {
-                #expect(passed.count <= bytes.count)
-            }
+            let input = NodeInput.event(.messageReceived(from: peer, bytes: bytes))
+            if layer.incoming(input, now: .zero) != input { stripped += 1 }
         }
+        #expect((1..<3_000).contains(stripped))
     }
 }

@@ -3,6 +3,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
+import PatinaServices
 import PatinaTrust
 
 /// The options that `init cluster` and `init join` share.
@@ -39,6 +40,9 @@ struct HostOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Serve Prometheus metrics at this address, such as 127.0.0.1:9090.", valueName: "address"))
     var metricsAddr: String?
 
+    @Option(help: ArgumentHelp("Register the containers of the Docker or Podman engine at this socket.", valueName: "socket"))
+    var containers: String?
+
     @Flag(help: "Serve the cluster page at /cluster of the HTTP API.")
     var clusterPage = false
 
@@ -62,6 +66,7 @@ struct HostOptions: ParsableArguments {
         _ = try listen.map { try Self.listener($0, port: HostSetup.defaultPort) }
         for (_, text, port) in listeners { _ = try text.map { try Self.listener($0, port: port) } }
         try Self.check(names: name)
+        if let containers, EngineSocket(containers) == nil { throw ValidationError("--containers must be \(EngineSocket.forms).") }
         for (option, text) in [("--host-name", hostName), ("--region", region)] {
             guard let text, !(1...MemberAttributes.textLimit).contains(text.utf8.count) else { continue }
             throw ValidationError("\(option) must have 1 to \(MemberAttributes.textLimit) bytes.")
@@ -103,7 +108,7 @@ struct HostOptions: ParsableArguments {
             throw Failure("--api-addr must be host:port here; set up HTTPS or a Unix socket in the configuration file", code: 2)
         case nil: break
         }
-        for (key, text) in [("gossip.host_name", hostName), ("gossip.region", region)] {
+        for (key, text) in [("gossip.host_name", hostName), ("gossip.region", region), ("containers.socket", containers)] {
             if let text { setup.settings.append(ConfigurationEntry(key, text: text)) }
         }
         for (key, text, port) in listeners {

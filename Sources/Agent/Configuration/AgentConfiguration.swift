@@ -257,6 +257,9 @@ public struct AgentConfiguration: Sendable {
         public var dnsSettings = DNSSettings()
         /// This host's address and metadata in the catalog.
         var node = NodeDefinition()
+        /// Nil unless containers are registered.
+        var engine: EngineSocket?
+        var containers = ContainerSettings()
         /// The listeners create the service tables at the start, so that SQL can read them before the first service exists.
         var createsTables = true
 

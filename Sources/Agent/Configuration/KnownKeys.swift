@@ -40,7 +40,9 @@ enum KnownKeys {
             "telemetry.open-telemetry.exporter.endpoint", "telemetry.open_telemetry",
         ].map { Key(path: parts($0), aliases: [], use: .accepted) }
 
-    static let sections = ["db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "reaper", "troubles"]
+    static let sections = [
+        "db", "api", "gossip", "admin", "log", "perf", "template", "telemetry", "consul", "containers", "reaper", "troubles",
+    ]
 
     /// Looks up a path, resolving aliases and wildcards.
     static func find(_ path: [String]) -> Key? {

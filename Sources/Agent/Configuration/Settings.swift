@@ -28,6 +28,7 @@ public enum Settings {
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
+        Section(name: "containers", isOptional: true, settings: containers),
         Section(name: "consul", settings: ServiceSettings.node + consul),
         Section(name: "telemetry.prometheus", isOptional: true, settings: metrics),
         Section(name: "troubles", settings: health),

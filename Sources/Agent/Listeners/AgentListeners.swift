@@ -68,6 +68,7 @@ struct AgentListeners: Sendable {
             syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
         // Peers wait for this before they trust the host's services, and so does its own catalog.
         await registry.restore()
+        let containers = configuration.containerWatcher(for: registry)
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,
@@ -90,12 +91,12 @@ struct AgentListeners: Sendable {
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
             registry: registry,
             catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
-            certificates: certificates, ca: ca,
+            containers: containers, certificates: certificates, ca: ca,
             failedListeners: failed, postgresStatistics: postgres)
         let tokenMonitor = await TokenMonitor(tokens, node)
         node.addHealthCheck {
             let consul: [Symptom] = consulProblem.withLock { $0 }.map { [Symptom(.other, $0, about: "consul")] } ?? []
-            let own: [Symptom] = certificates.symptoms + (ca?.symptoms ?? []) + (tokenMonitor?.symptoms ?? [])
+            let own: [Symptom] = certificates.symptoms + (ca?.symptoms ?? []) + (tokenMonitor?.symptoms ?? []) + containers.symptoms
             return own + consul + postgres.problems.map { Symptom(.other, $0) }
                 + (templates.withLock { $0 }?.problems ?? []).map { Symptom(.other, $0) }
                 + (registry.problems.withLock { $0 } + failed.problems + (tokens?.problems ?? [])).map { Symptom(.other, $0) }
@@ -120,6 +121,7 @@ struct AgentListeners: Sendable {
         certificates.start()
         await ca?.start { _ = certificates.reload(isAsked: false) }
         Task { await registry.start() }
+        await containers.start()
         node.prepare { await registry.prepare() }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
         for listener in listeners { listener.addAddresses(to: &addresses) }
@@ -154,6 +156,7 @@ struct AgentListeners: Sendable {
         certificates.stop()
         tokenMonitor?.stop()
         context.ca?.stop()
+        await context.containers.stop()
         await context.registry.stop()
         services.cancel()
         let answered = OneShot<Void>()

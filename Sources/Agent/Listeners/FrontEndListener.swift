@@ -39,6 +39,7 @@ struct ListenerContext: Sendable {
     /// This host's registrations, and the catalog of all hosts.
     let registry: ServiceRegistry
     let catalogue: ServiceCatalogue
+    let containers: ContainerWatcher
     let certificates: CertificateMonitor
     /// Nil if gossip has no CA.
     let ca: CertificateService?

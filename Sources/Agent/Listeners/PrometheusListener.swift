@@ -2,6 +2,7 @@ import PatinaIO
 import PatinaLogging
 import PatinaPostgres
 import PatinaProtocol
+import PatinaServices
 import PatinaWeb
 
 /// The listener for Prometheus scrapes, configured in `[telemetry.prometheus]`.
@@ -15,9 +16,11 @@ struct PrometheusListener: FrontEndListener {
         let (configuration, logger) = (context.configuration, context.log.logger(label: "patina.metrics"))
         guard let address = configuration.metrics.address else { return nil }
         let collector = ScrapeCollector(context.node, configuration) { [certificates = context.certificates] in certificates.inUse }
-        let handler = ScrapeHandler(token: configuration.metrics.token) { [postgres = context.postgresStatistics] in
+        let handler = ScrapeHandler(token: configuration.metrics.token) {
+            [postgres = context.postgresStatistics, containers = context.containers] in
             guard var facts = await collector.facts() else { return nil }
             if !configuration.postgres.listeners.isEmpty { facts.postgres = postgres.snapshot }
+            facts.containers = containers.status
             return PrometheusMetric.text(facts)
         }
         var limits = WebLimits()

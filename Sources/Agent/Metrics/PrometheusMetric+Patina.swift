@@ -3,7 +3,7 @@ import PatinaProtocol
 
 /// Patina's own Prometheus metrics, as opposed to those that Corrosion also exports.
 extension PrometheusMetric {
-    static let ours = ofHost + ofStatus + ofData + ofResources + ofPostgres
+    static let ours = ofHost + ofStatus + ofData + ofResources + ofPostgres + ofContainers
 
     private static let ofHost: [PrometheusMetric] = [
         PrometheusMetric("patina_build_info", by: ["version"], "always 1") { facts in

@@ -3,6 +3,7 @@ import PatinaAccess
 import PatinaIO
 import PatinaPostgres
 import PatinaProtocol
+import PatinaServices
 
 /// The input of one Prometheus scrape: the node's snapshot, the agent's own values, and the series whose label values are bounded.
 struct Scrape: Sendable {
@@ -21,6 +22,8 @@ struct Scrape: Sendable {
     /// Bytes, by the name of the budget.
     var memoryLimits: [(budget: String, bytes: Int)] = []
     var process: ProcessMetrics?
+    /// Nil if container registration is not configured.
+    var containers: ContainerStatus?
     /// Nil if the PostgreSQL port is not configured.
     var postgres: PostgresStatistics.Snapshot?
 

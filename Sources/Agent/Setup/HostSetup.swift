@@ -288,6 +288,11 @@ package struct HostSetup {
         if !extras.schema.isEmpty, schemaFolder == nil {
             outcome.notes.append("kept this host's schema files instead of the signer's: they must define the same tables")
         }
+        if configuration.services.engine != nil, account.user != 0 {
+            outcome.notes.append(
+                "the user \(account.name) needs access to the container engine's socket, which usually equals root access: "
+                    + "see \"Service discovery for containers\" in the manual")
+        }
         outcome.start = startCommand(as: account)
         return outcome
     }

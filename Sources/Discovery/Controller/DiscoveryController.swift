@@ -2,9 +2,9 @@ import PatinaHost
 import PatinaJSON
 import PatinaProtocol
 
-/// Runs a `ServiceRegistry` and a `CatalogueFeed` as a controller of a host, one task at a time and in a fixed order.
+/// Runs a `ServiceRegistry`, a `CatalogueFeed` and a `ContainerWatcher` as a controller of a host, one task at a time and in a fixed order.
 ///
-/// The simulator uses it. An agent runs the same two on other threads, so that a large catalog does not hold up the node's loop.
+/// The simulator uses it. An agent runs the same code on other threads, so that a large catalog does not hold up the node's loop.
 package final class DiscoveryController: Controller {
     /// What a client asks of the registry. Documents have Consul's format.
     package enum Request: Sendable {
@@ -19,6 +19,7 @@ package final class DiscoveryController: Controller {
     private let host: ControlledHost
     private let registry: ServiceRegistry
     private let feed: CatalogueFeed
+    private let containers: ContainerWatcher?
     private weak var driver: (any DiscoveryDriver)?
     private var feeding: Task<Void, Never>?
     private var isPreparationDue = false
@@ -26,7 +27,7 @@ package final class DiscoveryController: Controller {
     /// - Parameter changed: called after every update of the catalog.
     package init(
         _ driver: any DiscoveryDriver, actor: ActorID, name: String, settings: HostSettings, files: ServiceRegistry.Files, random: Random,
-        changed: @escaping @Sendable () -> Void
+        engine: (any ContainerEngineDriver)?, changed: @escaping @Sendable () -> Void
     ) {
         var unready = Availability()
         (unready.hasSynced, unready.isCurrent, unready.knowsMembers, unready.isCopyCurrent) = (false, false, false, false)
@@ -35,6 +36,9 @@ package final class DiscoveryController: Controller {
         catalogue = ServiceCatalogue(index: index, availability: host.availability, changed: changed)
         registry = ServiceRegistry(host, host: name, files: files)
         feed = CatalogueFeed(host, into: catalogue)
+        containers = engine.map { [host, registry] in
+            ContainerWatcher(ControlledEngine(driver: $0, host: host), registry: registry, settings: ContainerSettings())
+        }
         self.driver = driver
     }
 
@@ -52,11 +56,14 @@ package final class DiscoveryController: Controller {
                 host.start { await registry.start() }
                 await feed.run()
             }
+            if let containers { host.start { await containers.start() } }
             if isPreparationDue { prepare() }
         case .timer: host.wake()
         default: break
         }
     }
+
+    package func symptoms(in context: any ControllerContext) -> [Symptom] { containers?.symptoms ?? [] }
 
     /// Performs `HostOutput.prepare`.
     package func prepare() {
@@ -94,7 +101,10 @@ package final class DiscoveryController: Controller {
     }
 
     /// Stops the checks, as an agent does before it leaves its cluster.
-    package func stop() { host.start { [registry] in await registry.stop() } }
+    package func stop() {
+        if let containers { host.start { await containers.stop() } }
+        host.start { [registry] in await registry.stop() }
+    }
 
     /// Call when the process ends. No task survives that.
     package func end() { host.end(cancelling: feeding.map { [$0] } ?? []) }

@@ -49,7 +49,7 @@ extension MetaEntry {
         return value.utf8.count <= 512 ? nil : "Value is too long (limit: 512 characters)"
     }
 
-    fileprivate static func isKeyLetter(_ byte: UInt8) -> Bool {
+    static func isKeyLetter(_ byte: UInt8) -> Bool {
         (byte | 0x20) &- UInt8(ascii: "a") < 26 || byte &- UInt8(ascii: "0") < 10 || byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_")
     }
 }

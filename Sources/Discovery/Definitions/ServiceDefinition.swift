@@ -23,6 +23,15 @@ public struct ServiceDefinition: Hashable, Sendable {
     /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
 
+    /// Describes the container for which the agent has registered the service. No client can set this key, because only a stored
+    /// definition may have unknown ones.
+    var container: JSONValue? { source["Container"] }
+
+    func owned(by container: JSONValue) throws(RegistryError) -> ServiceDefinition {
+        guard case .object(let members) = document else { return self }
+        return try ServiceDefinition(stored: .object(members + [.init("Container", container)]))
+    }
+
     /// - Throws: a validation error, with Consul's message where there is one.
     public init(_ value: JSONValue) throws(RegistryError) { try self.init(value, isStored: false) }
 

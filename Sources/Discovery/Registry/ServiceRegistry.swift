@@ -193,8 +193,14 @@ public actor ServiceRegistry {
         guard services[service.id]?.id.utf8.elementsEqual(service.id.utf8) != false else {
             throw RegistryError("a service with this ID in another Unicode normalization form is registered here: use that form")
         }
+        let replacesContainer = services[service.id]?.container != nil
+        let takesChecks = service.checks.contains { checks[$0.id].map { $0.definition.serviceID != service.id } == true }
+        guard service.container == nil || !takesChecks && (replacesContainer || services[service.id] == nil) else {
+            throw RegistryError("another registration uses the ID \(service.id): deregister it, or set another SERVICE_ID")
+        }
         let others = (checkIDs[service.id] ?? []).subtracting(service.checks.map(\.id)).sorted()
-        try await carryOut(Change(service: service, checks: service.checks, kind: .service, replaced: replacesChecks ? others : []))
+        let replaced = others.filter { replacesChecks || replacesContainer && checks[$0]?.kind == .service }
+        try await carryOut(Change(service: service, checks: service.checks, kind: .service, replaced: replaced))
     }
 
     public func deregister(_ id: String) async throws(RegistryError) {

@@ -21,4 +21,6 @@ package enum HostMutant: String, Hashable, Sendable {
     case publishedBeforeSync = "published-before-sync"
     case unsyncedRowsRead = "unsynced-rows-read"
     case finishedNotRestored = "finished-not-restored"
+    case eventsTrusted = "events-trusted"
+    case failedListingTrusted = "failed-listing-trusted"
 }

@@ -24,7 +24,8 @@ extension SecondClusterAction: SimulatedFault {
     private func isUndisturbed(_ firing: Int, in simulation: Simulation) -> Bool {
         let own = simulation.faults.occurrences[firing]
         return simulation.faults.occurrences.allSatisfy { other in
-            other.fault == own.fault || other.action is CommandAction || other.action is ServiceAction || other.start > simulation.now
+            other.fault == own.fault || other.action is CommandAction || other.action is ServiceAction || other.action is ContainerAction
+                || other.start > simulation.now
                 || other.end ?? simulation.now < own.start
         }
     }

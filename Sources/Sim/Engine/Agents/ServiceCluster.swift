@@ -6,7 +6,7 @@ import PatinaSimScenario
 /// The services of a scenario: it runs each host's registry and catalog, carries out the faults that change services, and calls the checks.
 final class ServiceCluster: @unchecked Sendable {
     private let hosts: [SimulatedHost]
-    private let machines: [HostServices]
+    let machines: [HostServices]
     private let clock: VirtualClock
     private let transport: SimulatedTransport
     private let subscribers: SubscriberPool
@@ -24,7 +24,10 @@ final class ServiceCluster: @unchecked Sendable {
     ) {
         (self.hosts, self.transport, self.subscribers, clock) = (hosts, transport, subscribers, findings.clock)
         machines = hosts.map { _ in HostServices(clock: findings.clock) }
-        names = Set(faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] } + workloadServices).sorted()
+        let containers = faults.occurrences.compactMap { $0.action as? ContainerAction }
+        for machine in machines where !containers.isEmpty { machine.engine = SimulatedEngine(clock: findings.clock) }
+        let registered = faults.occurrences.flatMap { ($0.action as? ServiceAction)?.services ?? [] }
+        names = Set(registered + containers.flatMap(\.services) + workloadServices).sorted()
         checker = ServiceChecker(findings, hosts: hosts, services: machines, mayDiffer: mayDiffer)
         let indexes = ForeignIndexes(mutant: hosts.first?.settings.machine.mutant?.ofHost)
         watchers = names.map { ServiceWatcher(of: $0, findings, indexes: indexes) }
@@ -79,7 +82,7 @@ final class ServiceCluster: @unchecked Sendable {
 
     /// Call before any fault starts or ends.
     func note(_ action: any FaultAction, isStart: Bool) {
-        guard !(action is ServiceAction || action is CommandAction) else { return }
+        guard !(action is ServiceAction || action is ContainerAction || action is CommandAction) else { return }
         sample()
         checker.disturbances.note(action, isStart: isStart, now: clock.now)
     }
@@ -134,6 +137,7 @@ final class ServiceCluster: @unchecked Sendable {
     // MARK: Checks
 
     func checkPeriodically() {
+        for machine in machines { machine.engine?.advance() }
         for index in replaced { checker.disturbances.hosts[index].troubledAt = clock.now }
         replaced.removeAll { hosts[$0].isUp }
         sample()

@@ -78,6 +78,8 @@ final class SimulatedInstance: @unchecked Sendable {
 final class HostServices {
     let (definitions, times) = (SimulatedFile("state.db-services"), SimulatedFile("state.db-services-times"))
     private(set) var instances: [SimulatedInstance] = []
+    /// Nil unless the scenario has containers.
+    var engine: SimulatedEngine?
     /// The database was replaced and has not caught up, so a change of maintenance mode may lose against an earlier one.
     var lacksOwnRows = false
     /// The last time at which that was so. Until then, the rows of its predecessor may be unknown to it.

@@ -40,7 +40,7 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
         DiscoveryController(
             self, actor: host.identity, name: host.name, settings: process.core.settings,
             files: .init(definitions: services.definitions, times: services.times),
-            random: host.nodeRandom.fork("services", UInt64(host.processID)), changed: changed)
+            random: host.nodeRandom.fork("services", UInt64(host.processID)), engine: services.engine, changed: changed)
     }
 
     var catalogue: ServiceCatalogue { controller.catalogue }
@@ -49,6 +49,7 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     /// The agent opens its listeners, and the applications begin to send their heartbeats.
     func listen() {
         guard !isStopping else { return }
+        services.engine?.agentStarts()
         process.core.controllers?.add(controller, now: clock.now)
         controller.repeatedly(every: Self.heartbeatInterval) { [self] in
             for instance in services.instances where instance.checks.contains(.ttl) && instance.failures.isEmpty && !isStopping {

@@ -26,7 +26,9 @@ final class SQLRunner {
         hasOtherClients =
             scenario.origin?.rows.isEmpty != true || !scenario.initialRows.isEmpty
             || scenario.workloads.contains { $0.own == nil && $0.kind != .subscribe }
-            || faults.occurrences.contains { $0.action is MigrationAction || $0.action is ServiceAction || $0.action is CommandAction }
+            || faults.occurrences.contains {
+                $0.action is MigrationAction || $0.action is ServiceAction || $0.action is ContainerAction || $0.action is CommandAction
+            }
         (self.hosts, self.clock, self.referee) = (hosts, clock, referee)
     }
 

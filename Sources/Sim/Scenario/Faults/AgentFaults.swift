@@ -37,7 +37,7 @@ extension FaultKind {
             },
             put,
             absence,
-        ] + services + trust
+        ] + services + containers + trust
 
     private static func command(
         _ name: String, _ summary: String, keys: [FaultKey] = [], _ command: @escaping @Sendable (FaultPlanning) -> CommandAction.Command

@@ -75,7 +75,8 @@ extension Scenario {
     /// True if the hosts run a service registry and a catalog, because a fault, a workload or some SQL needs them.
     package var runsServices: Bool {
         guard node.machine.isAgent else { return false }
-        return faults.contains { fault in FaultKind.services.contains { $0.name == fault.kind } } || queriesBuiltInTables
+        return faults.contains { fault in (FaultKind.services + FaultKind.containers).contains { $0.name == fault.kind } }
+            || queriesBuiltInTables
             || !workloadServices.isEmpty
     }
 

@@ -32,7 +32,8 @@ extension SwarmFeature {
     }
 
     private static let timeBound = [
-        "services", "tombstones", "keys", "dropped-tables", "identities", "shared-schema", "long-absences", "audits", "table-pauses",
+        "services", "containers", "tombstones", "keys", "dropped-tables", "identities", "shared-schema", "long-absences", "audits",
+        "table-pauses",
         "latest-write-wins",
     ]
 

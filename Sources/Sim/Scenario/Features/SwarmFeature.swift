@@ -31,7 +31,7 @@ package struct SwarmFeature: Sendable {
         recordKinds: [] as [String]
     )
 
-    package static let all = network + machines + data + controllers + [certificates]
+    package static let all = network + machines + data + controllers + [containers, certificates]
 
     package var probes: [Probe] {
         let faults = faultKinds.map { kind in

@@ -40,6 +40,8 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case denialsForgotten = "denials-forgotten"
     case signersByName = "signers-by-name"
     case membersRenewedOnly = "members-renewed-only"
+    case eventsTrusted = "events-trusted"
+    case failedListingTrusted = "failed-listing-trusted"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -83,6 +85,8 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .denialsForgotten: "a starting host does not read its denial file, so it knows only the revocations in its database"
         case .signersByName: "a host with a signer's name and address counts as that signer"
         case .membersRenewedOnly: "a signer renews only the keys of the members that it lists now"
+        case .eventsTrusted: "a host reads a known container again only after an event"
+        case .failedListingTrusted: "a host takes a failed listing of its containers for an empty one"
         }
     }
 }

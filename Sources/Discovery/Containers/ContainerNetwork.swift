@@ -1,0 +1,79 @@
+import PatinaCore
+import PatinaJSON
+
+/// A port inside a container. TCP ports sort first.
+struct ContainerPort: Hashable, Comparable, Sendable {
+    let number: UInt16
+    var isUDP = false
+
+    static func < (left: Self, right: Self) -> Bool { left.isUDP == right.isUDP ? left.number < right.number : right.isUDP }
+}
+
+extension ContainerPort {
+    /// Parses `80/tcp` or `53/udp`.
+    init?(_ text: String) {
+        let parts = text.split(separator: "/")
+        guard parts.count == 2, let number = UInt16(parts[0]), number > 0, parts[1] == "tcp" || parts[1] == "udp" else { return nil }
+        self.init(number: number, isUDP: parts[1] == "udp")
+    }
+}
+
+/// How a container is connected, and where other hosts reach its ports.
+struct ContainerNetwork: Sendable {
+    struct Endpoint: Sendable {
+        let inner: ContainerPort
+        /// Nil for the host's address in the catalog.
+        let address: Address?
+        let port: UInt16
+    }
+
+    private let mode: String
+    /// An address is nil if the port is published for both IP versions.
+    private var bindings: [Endpoint] = []
+    private var addresses: [String: Address] = [:]
+
+    init(_ document: JSONValue) {
+        mode = document["HostConfig"]?["NetworkMode"]?.string ?? ""
+        let settings = document["NetworkSettings"] ?? .null
+        for entry in settings.entries(of: "Ports") {
+            for binding in entry.value.array ?? [] {
+                let address = Self.address(binding["HostIp"])
+                guard let inner = ContainerPort(entry.key), let port = UInt16(binding["HostPort"]?.string ?? ""), port > 0,
+                    address != nil || binding["HostIp"]?.isUnset != false
+                else { continue }
+                bindings.append(Endpoint(inner: inner, address: address, port: port))
+            }
+        }
+        for entry in settings.entries(of: "Networks") {
+            addresses[entry.key] = Self.address(entry.value["IPAddress"]) ?? Self.address(entry.value["GlobalIPv6Address"])
+        }
+    }
+
+    /// The container whose network this one shares, as in a pod.
+    var owner: String? {
+        let id = String(mode.trimmingPrefix("container:"))
+        return id != mode && Container.isIdentifier(id) ? id : nil
+    }
+
+    /// One endpoint for each reachable port, in order.
+    ///
+    /// - Parameter declared: the ports that the container exposes, or that its labels name.
+    func endpoints(declared: [ContainerPort], _ settings: ContainerSettings) -> [Endpoint] {
+        let routed = settings.network.flatMap { addresses[$0] }
+        if routed != nil || mode == "host" {
+            return Set(declared + bindings.map(\.inner)).sorted().map { Endpoint(inner: $0, address: routed, port: $0.number) }
+        }
+        // Docker lists a port once for each IP version, and may give the two different numbers.
+        let isIPv6 = settings.hostAddress.ipv4 == nil
+        return Dictionary(grouping: bindings, by: \.inner).sorted { $0.key < $1.key }.map { _, all in
+            let best = all.first { $0.address.map { ($0.ipv4 == nil) == isIPv6 } ?? true } ?? all[0]
+            return Endpoint(inner: best.inner, address: best.address?.isUnspecified == true ? nil : best.address, port: best.port)
+        }
+    }
+
+    /// Nil also for a loopback address, which would lead every client to its own host.
+    private static func address(_ value: JSONValue?) -> Address? {
+        guard case .ip(let address) = ServiceAddress(value?.string ?? "") else { return nil }
+        return address.ipv4.map { $0 >> 24 == 127 } ?? (address.high == 0 && address.low == 1) ? nil : address
+    }
+}

@@ -1,0 +1,145 @@
+import PatinaCore
+import PatinaJSON
+
+/// Derives the service definitions of a running container from its labels and ports.
+struct ContainerServices {
+    private typealias Endpoint = ContainerNetwork.Endpoint
+
+    static let serviceLimit = 64
+    private static let idBytes = 512
+    private static let probes = ["check_http", "check_https", "check_tcp", "check_grpc", "check_ttl"]
+    /// The options of a probe, with their keys in a check definition.
+    private static let probeOptions = [
+        ("check_interval", "Interval"), ("check_timeout", "Timeout"), ("check_initial_status", "Status"), ("check_http_method", "Method"),
+        ("check_https_method", "Method"), ("check_grpc_use_tls", "GRPCUseTLS"), ("check_tls_skip_verify", "TLSSkipVerify"),
+    ]
+    private static let deregisterKey = "check_deregister_after"
+
+    let id: String
+    let container: Container
+    let host: String
+    let settings: ContainerSettings
+
+    private var labels: ContainerLabels { container.labels }
+
+    /// The ID of the TTL check that mirrors the state of a service's container.
+    static func stateCheck(of service: String) -> String { "container:\(service)" }
+
+    /// The first check of each is its `stateCheck`.
+    func definitions() throws(ContainerError) -> [ServiceDefinition] {
+        guard labels.asksForRegistration(settings) else { return [] }
+        if let fault = labels.fault { throw fault }
+        let routedPorts = labels.traefik.compactMap(ContainerLabels.traefikPort)
+        let named = labels.namedPorts.filter { port in !container.exposedPorts.contains { $0.number == port } }
+        let all = container.network.endpoints(
+            declared: container.exposedPorts + routedPorts + named.map { ContainerPort(number: $0) }, settings)
+        let usable = all.filter { labels.byPort[$0.inner.number]?["ignore"] == nil }
+        // Only one service gets Traefik's tags, or Traefik would spread the requests over all ports.
+        let routed = (usable.first { routedPorts.contains($0.inner) } ?? usable.first)?.inner
+        let wantsAll = settings.registersAll || labels.isEnabled == true || labels.common["name"] != nil
+        let chosen = usable.filter {
+            wantsAll || labels.byPort[$0.inner.number]?["name"] != nil || labels.enablesTraefik && $0.inner == routed
+        }
+        guard !chosen.isEmpty || !labels.isExplicit || usable.count < all.count else {
+            throw ContainerError(
+                "other hosts cannot reach its port: publish it on an address other than loopback, or set containers.network")
+        }
+        guard chosen.count <= Self.serviceLimit else {
+            throw ContainerError("it has more than \(Self.serviceLimit) ports: name only those to register, as in SERVICE_80_NAME")
+        }
+        var services: [ServiceDefinition] = []
+        for endpoint in chosen {
+            let tags = endpoint.inner == routed ? try traefikTags(at: endpoint, among: all) : []
+            services.append(try definition(at: endpoint, adding: tags, isOneOfMany: wantsAll && all.count > 1, beside: services))
+        }
+        return services
+    }
+
+    private var defaultName: String {
+        // Traefik balances over all instances of a name, so two applications must not get that of their common image.
+        let image = container.image.prefix { $0 != "@" }.split(separator: "/").last?.prefix { $0 != ":" } ?? ""
+        let name = labels.composeName ?? (labels.traefik.isEmpty && !image.isEmpty && image != "sha256" ? String(image) : container.name)
+        return name.replacing(".", with: "-")
+    }
+
+    private func definition(
+        at endpoint: Endpoint, adding traefikTags: [String], isOneOfMany: Bool, beside others: [ServiceDefinition]
+    ) throws(ContainerError) -> ServiceDefinition {
+        let (port, values) = (endpoint.inner.number, labels.values(for: endpoint.inner.number))
+        let name = labels.byPort[port]?["name"] ?? (values["name"] ?? defaultName) + (isOneOfMany ? "-\(port)" : "")
+        guard Container.isIdentifier(name) else {
+            throw ContainerError("'\(name.prefix(100))' is not a service name: set SERVICE_NAME to at most 255 letters, digits and hyphens")
+        }
+        if let given = values["id"], given.utf8.count > Self.idBytes || !given.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
+            throw ContainerError("SERVICE_ID must have at most \(Self.idBytes) printable ASCII characters, without spaces")
+        }
+        let suffix = ":\(port)" + (endpoint.inner.isUDP ? ":udp" : "")
+        var service = values["id"] ?? "\(host):\(container.name)\(suffix)"
+        while others.contains(where: { $0.id == service }) { service += suffix }
+        let tags = ContainerLabels.tags(values["tags"] ?? "") + (endpoint.inner.isUDP ? ["udp"] : []) + traefikTags
+        var meta: [JSONValue.Member] = []
+        for key in values.keys.sorted() where !ContainerLabels.serviceKeys.contains(key) && !key.hasPrefix("check_") {
+            let entry = MetaEntry(key, values[key] ?? "")
+            if let fault = entry.fault { throw ContainerError("\(Self.label(key)) is not valid metadata: \(fault)") }
+            meta.append(.init(key, .string(entry.value)))
+        }
+        let state = JSONValue.members(
+            ("CheckID", .string(Self.stateCheck(of: service))), ("Name", .string("Container state")),
+            ("TTL", .string("\(settings.criticalAfter.components.seconds)s")))
+        let document = JSONValue.members(
+            ("ID", .string(service)), ("Name", .string(name)), ("Address", .string(endpoint.address?.host ?? "")),
+            ("Port", .integer(Int64(endpoint.port))), ("Tags", .array(tags.map { .string($0) })), ("Meta", .object(meta)),
+            ("Checks", .array([state, try check(values, of: service, at: endpoint)])))
+        let origin = JSONValue.members(("ID", .string(id)), ("DeregisterAfter", .string(values[Self.deregisterKey] ?? "")))
+        do throws(RegistryError) { return try ServiceDefinition(document).owned(by: origin) } catch { throw ContainerError("\(error)") }
+    }
+
+    /// The check that the labels ask for, or null. Its target is always the service itself, because an image can set labels.
+    private func check(_ values: [String: String], of service: String, at endpoint: Endpoint) throws(ContainerError) -> JSONValue {
+        let supported = Self.probes + Self.probeOptions.map(\.0) + [Self.deregisterKey]
+        if let key = values.keys.sorted().first(where: { $0.hasPrefix("check_") && !supported.contains($0) }) {
+            throw ContainerError("\(Self.label(key)) is not supported: use the container's own health check, or SERVICE_CHECK_HTTP")
+        }
+        for key in ["check_interval", "check_timeout", "check_ttl", Self.deregisterKey] where GoDuration(values[key] ?? "0") == nil {
+            throw ContainerError("\(Self.label(key)) must be a duration with a unit, such as 10s")
+        }
+        // The TCP port with the number of a UDP port may be another program's.
+        let kinds = Self.probes.filter { values[$0] != nil && values[$0] != "false" && (!endpoint.inner.isUDP || $0 == "check_ttl") }
+        guard let kind = kinds.first(where: { labels.byPort[endpoint.inner.number]?[$0] != nil }) ?? kinds.first, let value = values[kind]
+        else { return .null }
+        let address = endpoint.address ?? settings.hostAddress
+        let target = Address(high: address.high, low: address.low, port: endpoint.port).description
+        var fields = [("CheckID", "service:\(service)")]
+        switch kind {
+        case "check_tcp": fields.append(("TCP", target))
+        case "check_grpc": fields.append(("GRPC", target))
+        case "check_ttl": fields.append(("TTL", value))
+        default:
+            guard value.hasPrefix("/"), value.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
+                throw ContainerError("\(Self.label(kind)) must be a percent-encoded path, such as /health")
+            }
+            fields += [("HTTP", "\(kind.trimmingPrefix("check_"))://\(target)\(value)"), ("DisableRedirects", "true")]
+        }
+        for (key, field) in Self.probeOptions { if let value = values[key] { fields.append((field, value)) } }
+        return .object(fields.map { .init($0, .string($1)) })
+    }
+
+    /// Traefik reads the same settings from tags as from labels, but must connect to the published ports.
+    private func traefikTags(at own: Endpoint, among all: [Endpoint]) throws(ContainerError) -> [String] {
+        var tags: [String] = []
+        for label in labels.traefik {
+            var value = label.value
+            if let port = ContainerLabels.traefikPort(label) {
+                guard let endpoint = all.first(where: { $0.inner == port && $0.address == own.address }) else {
+                    guard labels.enablesTraefik else { return ["traefik.enable=false"] }
+                    throw ContainerError("\(label.key.prefix(200)) names port \(port.number): publish it at the service's address")
+                }
+                value = "\(endpoint.port)"
+            }
+            tags.append("\(label.key)=\(value)")
+        }
+        return tags
+    }
+
+    private static func label(_ key: String) -> String { "SERVICE_" + key.prefix(100).uppercased() }
+}

@@ -1,0 +1,207 @@
+import PatinaCore
+import PatinaHost
+import Synchronization
+
+/// Keeps the services of this host's containers registered (`docs/guides/containers.md`).
+///
+/// It reads all containers periodically, and one container after each of its events, which engines may lose. Only a successful read
+/// changes a registration. Without one, the TTL check of the service expires.
+package actor ContainerWatcher {
+    enum Limits {
+        static let containers = 4_096
+        /// Several, so that a container whose inspection hangs does not hold up the others.
+        static let concurrentReads = 8
+        static let listInterval = Duration.seconds(10)
+        static let retryPause = Duration.seconds(1)
+        /// Podman may send an event before it has stored the new state, so each event causes a second read after at least this time.
+        static let secondReadDelay = Duration.milliseconds(250)
+    }
+
+    private struct Findings {
+        var status = ContainerStatus()
+        var listError: ContainerError?
+        var streamError: ContainerError?
+        var readProblems: [String: String] = [:]
+    }
+
+    package nonisolated var unownedExecutor: UnownedSerialExecutor { reconciler.unownedExecutor }
+    private nonisolated let reconciler: ContainerReconciler
+    private nonisolated let findings = Mutex(Findings())
+    private let backend: any DiscoveryHost
+    private let engine: (any ContainerEngine)?
+    private let settings: ContainerSettings
+    /// The containers to read, the most urgent one last, and the same as a set.
+    private var queue: [String] = []
+    private var queued: Set<String> = []
+    private var reading: Set<String> = []
+    /// The containers that wait for a second read, and whether they have had a further event meanwhile.
+    private var rereading: [String: Bool] = [:]
+    /// The running containers that do not ask for registration. They are read only once.
+    private var ignored: Set<String> = []
+    private var listingDue = Signal()
+    private var tasks: [Task<Void, Never>] = []
+    private var isStopped = false
+
+    /// - Parameter engine: nil if registration is off. The services that it has left behind are then deregistered.
+    package init(_ engine: (any ContainerEngine)?, registry: ServiceRegistry, settings: ContainerSettings) {
+        (self.engine, self.settings, backend) = (engine, settings, registry.backend)
+        reconciler = ContainerReconciler(registry, settings)
+    }
+
+    package func start() async {
+        await reconciler.restore()
+        guard let engine else { return await deregisterAll() }
+        if !isStopped { tasks = [backend.start { await self.followEvents(of: engine) }, backend.start { await self.keepListing(engine) }] }
+    }
+
+    /// The services stay registered, because their containers outlive the agent.
+    package func stop() {
+        isStopped = true
+        for task in tasks { task.cancel() }
+        listingDue.complete(false)
+    }
+
+    private func deregisterAll() async { for id in await reconciler.containers { await reconciler.update(id, to: nil) } }
+
+    // MARK: Status
+
+    /// Nil if registration is off.
+    package nonisolated var status: ContainerStatus? {
+        guard engine != nil else { return nil }
+        var status = findings.withLock { $0.status }
+        (status.services, status.failedContainers) = (reconciler.summary.withLock { $0.services }, containerSymptoms.count)
+        return status
+    }
+
+    package nonisolated var symptoms: [Symptom] {
+        let (list, stream) = findings.withLock { ($0.listError, $0.streamError) }
+        if let list {
+            let text =
+                "cannot list the containers: \(list). Their services become critical within \(Symptom.words(settings.criticalAfter)). "
+                + "Check that the engine runs, and that the agent's user may open containers.socket"
+            return [Symptom(.other, text, about: "container engine")]
+        }
+        let late = stream.map {
+            "cannot follow the container engine's events: \($0). Changes take up to \(Symptom.words(Limits.listInterval)) to show. "
+                + "Check that containers.socket allows GET /events"
+        }
+        return (late.map { [Symptom(.other, $0, about: "container events")] } ?? [])
+            + Symptom.limited(containerSymptoms, more: "further containers with problems")
+    }
+
+    private nonisolated var containerSymptoms: [Symptom] {
+        let all = reconciler.summary.withLock { $0.problems }.merging(findings.withLock { $0.readProblems }) { $1 }
+        return all.sorted { $0.key < $1.key }.map { Symptom(.other, $0.value, about: "container \($0.key)") }
+    }
+
+    private func recordFailure(_ change: (inout Findings) -> Void) {
+        findings.withLock {
+            $0.status.errors += 1
+            change(&$0)
+        }
+    }
+
+    // MARK: Listings and events
+
+    private func keepListing(_ engine: any ContainerEngine) async {
+        repeat {
+            listingDue = Signal()
+            do throws(ContainerError) {
+                try await list(engine)
+                _ = await backend.wait(for: listingDue, atMost: Limits.listInterval - Limits.retryPause)
+            } catch {
+                recordFailure { ($0.status.isEngineUp, $0.listError) = (false, error) }
+                if backend.mutant == .failedListingTrusted { await deregisterAll() }
+            }
+        } while await backend.sleep(for: Limits.retryPause)
+    }
+
+    private func list(_ engine: any ContainerEngine) async throws(ContainerError) {
+        let running = try await engine.list()
+        guard running.count <= Limits.containers else { throw ContainerError("more than \(Limits.containers) containers are running") }
+        // Only an inspection tells whether a container that is missing from the list has crashed.
+        var due = Set(await reconciler.containers + running)
+        ignored.formIntersection(running)
+        due.subtract(ignored)
+        findings.withLock {
+            ($0.status.isEngineUp, $0.listError) = (true, nil)
+            for id in $0.readProblems.keys.sorted() where !due.contains(id) { $0.readProblems[id] = nil }
+        }
+        for id in due.sorted() where backend.mutant == .eventsTrusted {
+            guard let container = await reconciler.lastState(of: id) else { continue }
+            await reconciler.update(id, to: container)
+            due.remove(id)
+        }
+        queue.insert(contentsOf: due.subtracting(queued).sorted(), at: 0)
+        queued.formUnion(due)
+        startReads()
+    }
+
+    private func followEvents(of engine: any ContainerEngine) async {
+        repeat {
+            do throws(ContainerError) {
+                let nextLine = try await engine.events()
+                findings.withLock { $0.streamError = nil }
+                // Anything may have happened while there was no stream.
+                listingDue.complete(true)
+                while let line = await nextLine() { if let event = ContainerEvent(line) { await handle(event) } }
+            } catch {
+                recordFailure { $0.streamError = error }
+            }
+            // If the engine is down, a listing says so.
+            if findings.withLock({ $0.streamError == nil }) { listingDue.complete(true) }
+        } while await backend.sleep(for: Limits.retryPause)
+    }
+
+    private func handle(_ event: ContainerEvent) async {
+        findings.withLock { $0.status.events += 1 }
+        guard !ignored.contains(event.id) else { return }
+        await reconciler.note(event)
+        readSoon(event.id)
+        if rereading.count < Limits.containers, rereading.updateValue(true, forKey: event.id) == nil {
+            backend.start { await self.reread(event.id) }
+        }
+    }
+
+    // MARK: Reading containers
+
+    private func reread(_ id: String) async {
+        while rereading.updateValue(false, forKey: id) == true, await backend.sleep(for: Limits.secondReadDelay) { readSoon(id) }
+        rereading[id] = nil
+    }
+
+    /// A hint that does not fit is dropped. The next listing makes up for it.
+    private func readSoon(_ id: String) {
+        guard queue.count < Limits.containers, !ignored.contains(id) else { return }
+        if !queued.insert(id).inserted { queue.removeAll { $0 == id } }
+        queue.append(id)
+        startReads()
+    }
+
+    /// The reads of one container never overlap, so an older state cannot replace a newer one.
+    private func startReads() {
+        while let engine, !isStopped, reading.count < Limits.concurrentReads, let next = queue.lastIndex(where: { !reading.contains($0) }) {
+            let id = queue.remove(at: next)
+            queued.remove(id)
+            reading.insert(id)
+            backend.start { await self.read(id, from: engine) }
+        }
+    }
+
+    private func read(_ id: String, from engine: any ContainerEngine) async {
+        do throws(ContainerError) {
+            let container = try await engine.inspect(id)
+            let isIgnored = container?.labels.asksForRegistration(settings) == false
+            await reconciler.update(id, to: isIgnored ? nil : container)
+            // The reconciler forgets a container at the first update after its last service is gone.
+            if isIgnored, ignored.count < Limits.containers, await !reconciler.knows(id) { ignored.insert(id) }
+            findings.withLock { $0.readProblems[id] = nil }
+        } catch {
+            let name = await reconciler.lastState(of: id)?.name ?? id
+            let problem = "cannot inspect the container \(name): \(error). Its services become critical if that lasts: see the engine's log"
+            recordFailure { if $0.readProblems.count < Limits.containers { $0.readProblems[id] = problem } }
+        }
+        reading.remove(id)
+        startReads()
+    }
+}

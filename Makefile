@@ -106,6 +106,10 @@ deps-build:
 deps-nightly:
 	@scripts/install-dependencies.sh --for nightly
 
+deps-containers:
+	@scripts/install-dependencies.sh podman crun conmon netavark iptables busybox-static
+	@scripts/install-consul-programs.sh traefik
+
 deps-packages:
 	@scripts/install-dependencies.sh --for packages
 
@@ -181,6 +185,9 @@ test-callers: release ## Play Coolify, Uncloud and others that install and call 
 test-consul-programs: deps release ## Run real Traefik, Nomad, HAProxy, nginx and consul against agents; needs root and micromamba (ONLY=nomad)
 	@scripts/install-consul-programs.sh
 	python3 scripts/e2e/run.py --patina $(RELEASE) $(if $(ONLY),consul_programs.$(ONLY),consul_programs.)
+
+test-containers: deps-containers release ## Run the guide to containers with real Podman and Traefik on two hosts; needs root and micromamba
+	python3 scripts/e2e/run.py --patina $(RELEASE) podman_guide.
 
 test-discovery: deps release ## Five agents under random deployments and faults serve no dead instance and lose no live one; needs root and micromamba (OPTIONS="--seconds 600 --seed 1")
 	@scripts/install-consul-programs.sh
@@ -300,6 +307,9 @@ measure-postgres-regression: deps release ## Count how the PostgreSQL port answe
 
 measure-postgres-sqlalchemy: deps release ## Count the tests of SQLAlchemy's suite that pass on the PostgreSQL port (OPTIONS="-k JSONTest")
 	.venv/bin/python3 scripts/measure/postgres_sqlalchemy.py --patina $(RELEASE) $(OPTIONS)
+
+measure-containers: deps-containers release ## Measure the time from a container's start to DNS on another host; needs root and micromamba (OPTIONS="--containers 100")
+	python3 scripts/measure/container_start.py --patina $(RELEASE) $(OPTIONS)
 
 measure-rebuild: deps release ## Measure how long writes wait during schema changes of a million rows, beside plain SQLite (OPTIONS="--rows 100000")
 	python3 scripts/measure/rebuild.py --patina $(RELEASE) $(OPTIONS)

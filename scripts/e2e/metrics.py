@@ -141,7 +141,7 @@ scrape_configs:
     series = ask_prometheus(port, '{__name__=~"(patina|corro|process)_.*"}')
     stored = {re.sub("(?<=lag_seconds)_.*", "", each["metric"]["__name__"]) for each in series}
     # These exist only while the PostgreSQL port is open, which postgres_server.py tests.
-    documented = {name for name in documented if not name.startswith("patina_pg_")}
+    documented = {name for name in documented if not name.startswith(("patina_pg_", "patina_containers_"))}
     check_equal(stored ^ documented, set(), "metrics that only the manual, or only Prometheus, has")
     ours = "".join(line for line in scrape(west.port).text.splitlines(keepends=True) if not re.match("(# [A-Z]+ )?corro_", line))
     remarks = subprocess.run(["promtool", "check", "metrics"], input=ours, text=True, capture_output=True, check=False)

@@ -213,6 +213,7 @@ HOST_MUTANTS = {
     "handover-sampled": "a handover leaves nothing behind",
     "claims-ignored": "dead instances are not served", "evidence-ignored": "dead instances are not served",
     "tables-applied-apart": "dead instances are not served", "foreign-index-trusted": "watchers miss no change",
+    "events-trusted": "dead instances are not served", "failed-listing-trusted": "live instances are served",
     "writes-at-once": "first writes wait for peers",
     "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
     "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",

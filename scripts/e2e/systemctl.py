@@ -5,7 +5,9 @@ It starts the command of a unit as systemd would: as its user, with its folders,
 nothing again by itself, and an agent that has to be killed is an error.
 """
 
+import glob
 import os
+import pathlib
 import select
 import shlex
 import shutil
@@ -22,8 +24,9 @@ TIMEOUT_SECONDS = 90
 def settings(unit: str) -> dict[str, str]:
     for folder in ("/etc/systemd/system", "/lib/systemd/system"):
         if os.path.exists(f"{folder}/{unit}"):
-            with open(f"{folder}/{unit}") as file:
-                return dict(line.strip().split("=", 1) for line in file if "=" in line and not line.startswith("#"))
+            paths = [f"{folder}/{unit}", *sorted(glob.glob(f"/etc/systemd/system/{unit}.d/*.conf"))]
+            lines = [line for path in paths for line in pathlib.Path(path).read_text().splitlines()]
+            return dict(line.strip().split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
     sys.exit(f"Unit {unit} not found.")
 
 
@@ -53,8 +56,19 @@ def walls(service: dict[str, str], writable: list[str]) -> list[str]:
     return commands
 
 
+def listen(unit: dict[str, str]) -> socket.socket:
+    path, listener = unit["ListenStream"], socket.socket(socket.AF_UNIX)
+    pathlib.Path(path).unlink(missing_ok=True)
+    listener.bind(path)
+    shutil.chown(path, unit["SocketUser"])
+    os.chmod(path, int(unit["SocketMode"], 8))
+    listener.listen()
+    return listener
+
+
 def start(unit: str) -> None:
-    service = settings(unit)
+    """A socket unit starts its service at once, not at the first connection."""
+    service = settings(unit.replace(".socket", ".service"))
     if process(unit) is not None:
         return
     user, environment, writable = service.get("User", "root"), {"PATH": os.environ["PATH"]}, []
@@ -70,11 +84,15 @@ def start(unit: str) -> None:
         notices.bind(f"\0{unit}")
         environment["NOTIFY_SOCKET"] = f"@{unit}"
     become = ["setpriv", f"--reuid={user}", f"--regid={user}", "--init-groups", *(["--no-new-privs"] * ("NoNewPrivileges" in service))]
-    script = "\n".join([*walls(service, writable), f"cd {service.get('WorkingDirectory', '/')}", 'exec "$@"'])
+    for capability in service.get("AmbientCapabilities", "").lower().split():
+        become += [f"--{kind}-caps=+{capability.removeprefix('cap_')}" for kind in ("inh", "ambient")]
+    listener = listen(settings(unit)) if unit.endswith(".socket") else None
+    activation = ["exec 3<&0 </dev/null", "export LISTEN_FDS=1 LISTEN_PID=$$"] if listener else []
+    script = "\n".join([*walls(service, writable), *activation, f"cd {service.get('WorkingDirectory', '/')}", 'exec "$@"'])
     with open(f"/var/log/{unit}.out", "ab") as log:
         child = subprocess.Popen(
-            ["unshare", "--mount", "sh", "-ec", script, "sh", *become, *shlex.split(service["ExecStart"])], stdin=subprocess.DEVNULL,
-            stdout=log, stderr=log, env=environment, start_new_session=True)
+            ["unshare", "--mount", "sh", "-ec", script, "sh", *become, *shlex.split(service["ExecStart"])],
+            stdin=listener.fileno() if listener else subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True)
     with open(f"{STATE}/{unit}.pid", "w") as file:
         file.write(str(child.pid))
     while notices:
@@ -98,7 +116,7 @@ def main() -> None:
     verb, *names = (word for word in sys.argv[1:] if not word.startswith("--"))
     if verb not in ("daemon-reload", "reset-failed", "enable", "disable", "start", "stop", "restart", "is-active"):
         sys.exit(f"this stand-in of systemctl does not know {verb}")
-    for unit in (name.removesuffix(".service") + ".service" for name in names):
+    for unit in (name if name.endswith(".socket") else name.removesuffix(".service") + ".service" for name in names):
         settings(unit)
         if verb == "is-active" and process(unit) is None:
             sys.exit(3)

@@ -120,6 +120,8 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("callers", "Programs that install and call `corrosion`", [make("test-callers")], needs_root=True),
         Part("consul-programs", "Traefik, Nomad, HAProxy, nginx and consul against agents", [make("test-consul-programs")],
              needs_root=True, needs_program="micromamba"),
+        Part("containers", "The guide to containers, with Podman and Traefik on two hosts", [make("test-containers")],
+             needs_root=True, needs_program="micromamba"),
         Part("discovery", "Five agents under deployments and faults serve exactly the live instances",
              [make("test-discovery", OPTIONS=f"--seconds {max(90, count(600))} --seed {settings.first_seed}")], needs_root=True,
              needs_program="micromamba"),

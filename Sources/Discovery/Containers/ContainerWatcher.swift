@@ -123,9 +123,9 @@ package actor ContainerWatcher {
         var due = Set(await reconciler.containers + running)
         ignored.formIntersection(running)
         due.subtract(ignored)
-        findings.withLock {
-            ($0.status.isEngineUp, $0.listError) = (true, nil)
-            for id in $0.readProblems.keys.sorted() where !due.contains(id) { $0.readProblems[id] = nil }
+        findings.withLock { found in
+            (found.status.isEngineUp, found.listError) = (true, nil)
+            for id in found.readProblems.keys.sorted() where !due.contains(id) { found.readProblems[id] = nil }
         }
         for id in due.sorted() where backend.mutant == .eventsTrusted {
             guard let container = await reconciler.lastState(of: id) else { continue }

@@ -24,6 +24,8 @@ package struct ContainerAction: FaultAction {
 }
 
 extension FaultKind {
+    private static let noEngine = "a live run has no container engine"
+
     package static let containers: [FaultKind] = [
         FaultKind(
             "container", "the nodes' containers change, also while their agents are down",
@@ -32,7 +34,7 @@ extension FaultKind {
                 FaultKey(
                     "as", .word(ContainerAction.Step.allCases.map(\.rawValue) + ["random"]), .word("start"),
                     "start, stop, crash, remove, unhealthy, reload (a signal that stops nothing), or random for one container"),
-            ], lasts: false, engines: [.sim]
+            ], lasts: false, engines: [.sim], notLive: noEngine
         ) { planning in
             let step = ContainerAction.Step(rawValue: planning.word("as"))
             let change = step.map(ContainerAction.Change.step) ?? .random(seed: planning.random.next())
@@ -47,7 +49,7 @@ extension FaultKind {
                 FaultKey(
                     "as", .word(ContainerAction.Failure.allCases.map(\.rawValue)), .word("outage"),
                     "an outage of the API, a restart with all containers, or lost-events"),
-            ], lasts: true, engines: [.sim]
+            ], lasts: true, engines: [.sim], notLive: noEngine
         ) { planning in
             let (failure, nodes) = (ContainerAction.Failure(rawValue: planning.word("as")) ?? .outage, planning.nodes())
             return planning.whole(ContainerAction(change: .failure(failure), nodes: nodes))

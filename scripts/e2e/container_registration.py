@@ -1,0 +1,174 @@
+"""An agent registers the containers of a stand-in for Docker."""
+
+import contextlib
+import json
+import re
+import sqlite3
+
+from docker_stand_in import Docker
+from support import CatalogAgent, Client, Failure, Workspace, check, check_equal, run, wait_until
+
+WEB = {"SERVICE_NAME": "web"}
+
+
+class DockerHost(CatalogAgent):
+    def __init__(self, workspace: Workspace, uses_tcp: bool = False) -> None:
+        super().__init__(workspace, "hub", lines='host_name = "hub"')
+        self.docker = Docker(workspace.directory / "engine.sock")
+        self.configure("containers", f'socket = "{self.docker.url if uses_tcp else self.docker.socket}"', "critical_after_secs = 20")
+        self.metrics_port = self.add_listener("telemetry.prometheus", "bind_addr")
+        self.start()
+        wait_until(lambda: self.docker.streams, 30, "the agent follows the events")
+
+    def health(self) -> dict[int, bool] | None:
+        """Whether each instance of `web` passes, by port."""
+        answer = Client(self.consul_port).request("GET", "/v1/health/service/web")
+        if answer.status != 200:
+            return None
+        return {each["Service"]["Port"]: all(one["Status"] == "passing" for one in each["Checks"]) for each in answer.json}
+
+    def expect(self, health: dict[int, bool], when: str) -> None:
+        try:
+            wait_until(lambda: self.health() == health, 45, when)
+        except Failure:
+            raise Failure(f"{when}: expected {health}, got {self.health()}\n{self.log_end()}") from None
+
+    def expect_problems(self, *texts: str) -> None:
+        def are_reported() -> bool:
+            status = " ".join(self.cli("status", expect=None).stdout.split())
+            return all(text in status for text in texts)
+
+        wait_until(are_reported, 45, f"the status says {texts}")
+
+    def metric(self, name: str) -> float:
+        text = Client(self.metrics_port).request("GET", "/metrics").body.decode()
+        return float(re.findall(rf"(?m)^patina_containers_{name} (\S+)", text)[0])
+
+    def wait_for_read(self, name: str, action: str, signal: str = "") -> None:
+        """Sends an event that changes nothing. The second read begins only after the first has had its effect."""
+        before = self.docker.reads(name)
+        self.docker.change(name, action, signal)
+        wait_until(lambda: self.docker.reads(name) >= before + 2, 45, f"{name} is read again")
+
+
+def test_life_cycle(workspace: Workspace) -> None:
+    """The catalog follows a container's health, crash, restart and stop, and misleading events change nothing."""
+    host = DockerHost(workspace)
+    docker = host.docker
+    docker.run("plain", 9000, {})
+    docker.add("brief", 9000, WEB)
+    docker.change("brief", "destroy")
+    docker.send(b"not JSON\n")
+    docker.run("one", 9001, WEB)
+    host.expect({9001: True}, "after the start")
+    for health, passes in (("starting", False), ("healthy", True), ("unhealthy", False), ("healthy", True)):
+        docker.change("one", f"health_status: {health}", Health={"Status": health})
+        host.expect({9001: passes}, health)
+    rows = "SELECT (SELECT max(updated_at) FROM consul_services) || (SELECT max(updated_at) FROM consul_checks)"
+    written = host.client().scalar(rows)
+    for action, signal in (("kill", "1"), ("pause", ""), ("die", ""), ("health_status: unhealthy", "")):
+        host.wait_for_read("one", action, signal)
+    check_equal((host.health(), host.client().scalar(rows)), ({9001: True}, written), "after misleading events")
+
+    docker.change("one", "died", Status="exited", ExitCode=137)
+    host.expect({9001: False}, "after a crash")
+    docker.containers["one"]["NetworkSettings"]["Ports"]["80/tcp"][0]["HostPort"] = "9002"
+    docker.change("one", "start", Status="running", StartedAt="second")
+    host.expect({9002: True}, "after a restart with another port")
+    docker.change("one", "kill", "3")
+    host.expect({}, "while the container stops")
+    host.wait_for_read("one", "health_status: healthy")
+    check_equal(host.health(), {}, "although it still runs")
+    docker.change("one", "start", StartedAt="third")
+    host.expect({9002: True}, "after the next start")
+    docker.change("one", "die", Status="exited", ExitCode=0)
+    host.expect({}, "after a clean exit")
+    check_equal(docker.reads("plain"), 1, "the reads of a container without labels")
+
+    docker.run("sidecar", 0, WEB | {"SERVICE_CHECK_DEREGISTER_AFTER": "1ms"}, f"container:{docker.containers['plain']['Id']}")
+    host.expect({9000: True}, "in another container's network")
+    docker.change("sidecar", "die", Status="exited", ExitCode=1)
+    host.expect({}, "after SERVICE_CHECK_DEREGISTER_AFTER")
+    check_equal([line for line in docker.requests if not line.startswith(("GET /containers/", "GET /events?"))], [], "other requests")
+    wait_until(lambda: (host.metric("services"), host.metric("failed")) == (0, 0), 30, "nothing is left")
+
+
+def test_outages(workspace: Workspace) -> None:
+    """A failed listing keeps the services until their checks expire, and changes without an event or an agent are found."""
+    host = DockerHost(workspace, uses_tcp=True)
+    docker = host.docker
+    for port in (9001, 9002, 9003):
+        docker.run(f"web-{port}", port, WEB)
+    host.expect({9001: True, 9002: True, 9003: True}, "after the start")
+    docker.failures["/"] = (404, b"<html>Not found</html>")
+    docker.change("web-9001", "die")
+    docker.send(b"")
+    host.expect_problems("cannot list the containers: HTTP status 404")
+    check_equal(host.metric("engine_up"), 0, "the metric")
+    host.expect({9001: False, 9002: False, 9003: False}, "after a long outage")
+    del docker.containers["web-9001"]
+    docker.failures = {"/events": (403, b"Forbidden")}
+    host.expect({9002: True, 9003: True}, "after the outage")
+    host.expect_problems("cannot follow the container engine's events")
+
+    host.kill()
+    docker.failures = {}
+    del docker.containers["web-9002"]
+    docker.add("web-9003", 9004, WEB)
+    host.start()
+    host.expect({9004: True}, "after a removal and a replacement without the agent")
+    host.cli("service", "register", "web", "--port", 9005)
+    check_equal(host.terminate(30)[0], 0, "the exit code")
+    host.edit(f'socket = "{docker.url}"', "")
+    host.start()
+    host.expect({9005: True}, "without containers.socket")
+
+
+def test_held_writer(workspace: Workspace) -> None:
+    """A container that ends while the database is locked is no longer served, and the writes follow later."""
+    host = DockerHost(workspace)
+    host.docker.run("one", 9001, WEB)
+    host.expect({9001: True}, "after the start")
+    with contextlib.closing(sqlite3.connect(host.database, timeout=30)) as database:
+        database.execute("BEGIN IMMEDIATE")
+        host.docker.run("two", 9002, WEB)
+        host.docker.change("one", "destroy")
+        host.expect({9001: False}, "while the database is locked")
+    host.expect({9002: True}, "afterwards")
+
+
+def test_labels_and_owners(workspace: Workspace) -> None:
+    """Hostile labels stay text, refused containers are reported, and the registrations of others are left alone."""
+    host = DockerHost(workspace)
+    docker, marker = host.docker, workspace.directory / "ran"
+    hostile = f"'); DROP TABLE consul_services; --\"}}\r\n\0\x1b[2J$(touch {marker})<%= 1 %>e\u0301"
+    host.cli("service", "register", "web", "--port", 9000)
+    docker.run("text", 9001, WEB | {"SERVICE_ID": "shared", "SERVICE_TAGS": hostile, "SERVICE_NOTE": hostile})
+    host.expect({9000: True, 9001: True}, "after the start")
+    stored = [json.loads(host.client().scalar(f"SELECT {column} FROM consul_services WHERE port = 9001")) for column in ("tags", "meta")]
+    check_equal(stored, [[hostile], {"note": hostile}], "the tags and metadata")
+    docker.run("twin", 9002, WEB | {"SERVICE_ID": "shared"})
+    docker.run("usurper", 9003, WEB | {"SERVICE_ID": "web"})
+    docker.run("script", 9004, WEB | {"SERVICE_CHECK_SCRIPT": f"touch {marker}"})
+    docker.run("large", 9005, WEB | {"SERVICE_TAGS": "x" * 2_000_000})
+    host.expect_problems(
+        "twin: another container", "usurper: another registration", "SERVICE_CHECK_SCRIPT is not supported", "longer than 4096 bytes")
+    check_equal((host.health(), host.metric("failed")), ({9000: True, 9001: True}, 4), "with four refused containers")
+    for name in ("text", "usurper", "script", "large"):
+        docker.change(name, "destroy")
+    host.expect({9000: True, 9002: True}, "after the ID has become free")
+    host.cli("service", "register", "web", "--id", "shared", "--port", 9006)
+    docker.change("twin", "destroy")
+    wait_until(lambda: (host.metric("services"), host.metric("failed")) == (0, 0), 30, "the containers are forgotten")
+    host.expect({9000: True, 9006: True}, "after an operator has taken over the ID")
+    check_equal(host.client().scalar("SELECT count(*) FROM consul_checks"), 0, "the checks that are left")
+    check(not marker.exists(), "a label was run")
+
+
+def test_init_option(workspace: Workspace) -> None:
+    """`init --containers` writes the key, and refuses what is not a socket's path."""
+    file, socket = workspace.directory / "config.toml", f"unix://{workspace.directory}/engine.sock"
+    command = [str(workspace.patina), "--config", str(file), "init", "cluster", "127.0.0.1", "--containers"]
+    check("absolute path" in run([*command, "engine.sock"], expect=2).stderr, "the refusal")
+    run([*command, socket])
+    check(f'[containers]\nsocket = "{socket}"' in file.read_text(), file.read_text())

@@ -13,7 +13,8 @@ import Testing
 
     /// - Parameter labels: `KEY=VALUE`, separated by spaces.
     private func response(
-        _ labels: String, ports: String = published, mode: String = "bridge", variables: String = "", state: String = #""Status": "running""#
+        _ labels: String, ports: String = published, mode: String = "bridge", variables: String = "",
+        state: String = #""Status": "running""#
     ) -> [UInt8] {
         let pairs = labels.split(separator: " ").map { $0.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false) }
         let object = JSONValue.object(pairs.map { .init(String($0[0]), .string(String($0[1]))) })
@@ -60,7 +61,9 @@ import Testing
             response("SERVICE_NAME=web", ports: #""80/tcp": [{"HostIp": "\#(address)", "HostPort": "1"}]"#)
         }
         #expect(try places(bound("192.0.2.1")) == ["web 192.0.2.1:1"])
-        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost"] { #expect(throws: ContainerError.self) { try places(bound(address)) } }
+        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost"] {
+            #expect(throws: ContainerError.self) { try places(bound(address)) }
+        }
         #expect(try places(response("SERVICE_NAME=web", mode: "routed")) == ["web 10.1.0.2:80"])
         #expect(try places(response("SERVICE_NAME=web", ports: "", mode: "host")) == ["web :80"])
         #expect(try places(response("SERVICE_81_NAME=web", ports: "", mode: "host")) == ["web :81"])
@@ -86,7 +89,8 @@ import Testing
     func checks() throws {
         let labels = "SERVICE_NAME=web SERVICE_CHECK_HTTP=/up SERVICE_90_CHECK_TCP=192.0.2.1:1 SERVICE_CHECK_INTERVAL=3s"
         let checks = try services(response(labels, ports: Self.several)).flatMap { $0.checks.dropFirst() }
-        #expect(checks.map(\.probe) == [.http(url: "http://127.0.0.1:8081/up", method: "GET", fields: [], body: ""), .tcp("127.0.0.1:9090")])
+        #expect(
+            checks.map(\.probe) == [.http(url: "http://127.0.0.1:8081/up", method: "GET", fields: [], body: ""), .tcp("127.0.0.1:9090")])
         #expect(checks.first?.interval == .seconds(3) && checks.first?.followsRedirects == false)
     }
 
@@ -101,7 +105,9 @@ import Testing
             (0..<2_000).map { "traefik.\($0)=x" }.joined(separator: " "),
         ]
         for labels in refused {
-            let error = #expect(throws: ContainerError.self, "\(labels.prefix(40))") { try services(response("SERVICE_NAME=web " + labels)) }
+            let error = #expect(throws: ContainerError.self, "\(labels.prefix(40))") {
+                try services(response("SERVICE_NAME=web " + labels))
+            }
             #expect(error?.description.utf8.allSatisfy { $0 >= 0x20 } == true)
         }
         let many = (1...65).map { "SERVICE_\($0)_NAME=web" }.joined(separator: " ")

@@ -22,7 +22,7 @@ import Testing
             {"Name": "/box", "State": {\(state)}, "HostConfig": {"NetworkMode": "\(mode)"},
             "Config": {"Image": "example.com:5000/team/shop:1", "Labels": \(String(decoding: object.json(), as: UTF8.self)),
             "Env": [\(variables)], "ExposedPorts": {"80/tcp": {}}, "StopTimeout": 10, "StopSignal": "15"},
-            "NetworkSettings": {"Ports": {\(ports)}, "Networks": {"\(mode)": {"IPAddress": "10.1.0.2"}}}}
+            "NetworkSettings": {"Ports": {\(ports)}, "Networks": {"\(mode)": {"IPAddress": "10.1.0.2", "Gateway": "10.1.0.1"}}}}
             """
         return Array(text.utf8)
     }
@@ -30,7 +30,10 @@ import Testing
     private func services(_ response: [UInt8], all: Bool = false) throws -> [ServiceDefinition] {
         var settings = ContainerSettings()
         (settings.registersAll, settings.network) = (all, "routed")
-        return try ContainerServices(id: "c1", container: Container(JSONValue(json: response)), host: "h", settings: settings).definitions()
+        let found = try ContainerServices(id: "c1", container: Container(JSONValue(json: response)), host: "h", settings: settings)
+            .definitions()
+        if found.services.isEmpty, let problem = found.problem { throw problem }
+        return found.services
     }
 
     private func places(_ response: [UInt8], all: Bool = false) throws -> [String] {
@@ -61,7 +64,7 @@ import Testing
             response("SERVICE_NAME=web", ports: #""80/tcp": [{"HostIp": "\#(address)", "HostPort": "1"}]"#)
         }
         #expect(try places(bound("192.0.2.1")) == ["web 192.0.2.1:1"])
-        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost"] {
+        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost", "10.1.0.1", "fe80::1", "::"] {
             #expect(throws: ContainerError.self) { try places(bound(address)) }
         }
         #expect(try places(response("SERVICE_NAME=web", mode: "routed")) == ["web 10.1.0.2:80"])
@@ -82,7 +85,11 @@ import Testing
         let key = "traefik.http.services.s.loadBalancer.server.port"
         #expect(try places(response("traefik.enable=true \(key)=90", ports: Self.several)) == ["box :9090"])
         let tags = try services(response("SERVICE_NAME=web traefik.enable=true \(key)=90", ports: Self.several)).map(\.tags)
-        #expect(tags == [[], ["traefik.enable=true", "\(key)=9090"], ["udp"]])
+        #expect(tags == [["traefik.enable=false"], ["traefik.enable=true", "\(key)=9090"], ["udp", "traefik.enable=false"]])
+        // Port 80 is exposed but not published, and no other port takes its place.
+        let other = #""90/tcp": [{"HostIp": "", "HostPort": "9090"}]"#
+        #expect(throws: ContainerError.self) { try services(response("traefik.enable=true", ports: other)) }
+        #expect(try services(response("traefik.enable=true SERVICE_90_NAME=db", ports: other)).first?.tags == ["traefik.enable=false"])
     }
 
     @Test("containers: a check probes the service itself")
@@ -101,7 +108,7 @@ import Testing
         let refused: [String] = [
             longest + "x", "SERVICE_CHECK_SCRIPT=true", "SERVICE_CHECK_CMD=true", "SERVICE_CHECK_HTTP=@example.com/",
             "SERVICE_CHECK_HTTP=/\r\nx", "SERVICE_CHECK_INTERVAL=5", "SERVICE_80_NAME=\u{1B}[2J", "SERVICE_ID=e\u{301}", "SERVICE_A.B=1",
-            "traefik.enable=true traefik.tcp.services.s.loadbalancer.server.port=22",
+            "SERVICE_CHECK_TTL=1ns",
             (0..<2_000).map { "traefik.\($0)=x" }.joined(separator: " "),
         ]
         for labels in refused {

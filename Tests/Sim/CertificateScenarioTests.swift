@@ -59,7 +59,11 @@ import Testing
         let all = try Scenario.load(path: BuiltInFile.everything)
         var others = all
         others.swarm.features = SwarmFeature.all.map(\.name).filter { $0 != "certificates" }
-        let changed = (UInt64(1)...400).filter { all.features(seed: $0).map(\.name) != others.features(seed: $0).map(\.name) }
+        // A rare feature is drawn more often when it is named.
+        func names(_ scenario: Scenario, _ seed: UInt64) -> [String] {
+            scenario.features(seed: seed).map(\.name).filter { $0 != "containers" }
+        }
+        let changed = (UInt64(1)...400).filter { names(all, $0) != names(others, $0) }
         #expect((35...65).contains(changed.count))
         #expect(changed.allSatisfy { all.features(seed: $0).last?.name == "certificates" })
     }

@@ -87,8 +87,19 @@ def test_life_cycle(workspace: Workspace) -> None:
 
     docker.run("sidecar", 0, WEB | {"SERVICE_CHECK_DEREGISTER_AFTER": "1ms"}, f"container:{docker.containers['plain']['Id']}")
     host.expect({9000: True}, "in another container's network")
-    docker.change("sidecar", "die", Status="exited", ExitCode=1)
-    host.expect({}, "after SERVICE_CHECK_DEREGISTER_AFTER")
+    docker.change("plain", "die", Status="exited")
+    docker.change("sidecar", "health_status: healthy")
+    host.expect({}, "without that network, after SERVICE_CHECK_DEREGISTER_AFTER")
+
+    docker.run("slow", 9003, WEB | {"SERVICE_CHECK_TTL": "1h"})
+    host.expect({9003: False}, "before its own check has passed")
+    report = "/v1/agent/check/pass/service:hub:slow:80"
+    wait_until(lambda: Client(host.consul_port).request("PUT", report).status == 200, 30, "the check takes a result")
+    host.expect({9003: True}, "after its own check has passed")
+    docker.change("slow", "start", StartedAt="second")
+    states = "SELECT group_concat(status) FROM (SELECT status FROM consul_checks ORDER BY id)"
+    wait_until(lambda: host.client().scalar(states) == "passing,critical", 45, "a new run does not inherit that result")
+    docker.change("slow", "destroy")
     check_equal([line for line in docker.requests if not line.startswith(("GET /containers/", "GET /events?"))], [], "other requests")
     wait_until(lambda: (host.metric("services"), host.metric("failed")) == (0, 0), 30, "nothing is left")
 
@@ -107,8 +118,9 @@ def test_outages(workspace: Workspace) -> None:
     check_equal(host.metric("engine_up"), 0, "the metric")
     host.expect({9001: False, 9002: False, 9003: False}, "after a long outage")
     del docker.containers["web-9001"]
-    docker.failures = {"/events": (403, b"Forbidden")}
-    host.expect({9002: True, 9003: True}, "after the outage")
+    docker.failures = {"/events": (403, b"Forbidden"), "/containers/json": (500, b"Stuck")}
+    host.expect({9002: True, 9003: True}, "when only inspections work")
+    del docker.failures["/containers/json"]
     host.expect_problems("cannot follow the container engine's events")
 
     host.kill()

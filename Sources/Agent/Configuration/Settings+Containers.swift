@@ -31,6 +31,7 @@ extension Settings {
 extension AgentConfiguration {
     func containerWatcher(for registry: ServiceRegistry) -> ContainerWatcher {
         var settings = services.containers
+        if let external = gossip.external, external.ipv4 == nil { settings.hostAddress = external }
         // Behind NAT, the host may be unable to reach its own advertised address.
         if !gossip.bind.isUnspecified { settings.hostAddress = gossip.bind }
         return ContainerWatcher(services.engine.map { EngineClient($0) }, registry: registry, settings: settings)

@@ -19,7 +19,7 @@ struct Container: Sendable {
 
     let name: String
     let image: String
-    let state: State
+    var state: State
     /// Tells the runs of one container apart. It is never compared with a clock.
     let startedAt: String
     let stopSignal: Int64?

@@ -33,8 +33,11 @@ extension ContainerEngine {
     /// Returns nil if the container does not exist.
     func inspect(_ id: String) async throws(ContainerError) -> Container? {
         guard var container = try await inspectAlone(id) else { return nil }
-        if container.isUp, let owner = container.network.owner, let network = try await inspectAlone(owner)?.network {
-            container.network = network
+        guard container.isUp, let ownerID = container.network.owner else { return container }
+        if let owner = try await inspectAlone(ownerID), owner.isUp {
+            container.network = owner.network
+        } else {
+            container.state = .crashed("The container whose network it shares is not running")
         }
         return container
     }
@@ -46,8 +49,10 @@ extension ContainerEngine {
 
     private func inspectAlone(_ id: String) async throws(ContainerError) -> Container? {
         let (status, body) = try await get("/containers/\(id)/json")
-        // The error page of a proxy says nothing about the container.
-        if status == 404, (try? JSONValue(json: body))?["message"] != nil { return nil }
+        // A 404 from a proxy, or for an unknown route, says nothing about the container.
+        if status == 404, (try? JSONValue(json: body))?["message"]?.string?.lowercased().contains("no such container") == true {
+            return nil
+        }
         return try Container(Self.document(status, body))
     }
 

@@ -25,9 +25,9 @@ struct ContainerGoal: Sendable {
     func note(in registry: isolated ServiceRegistry) {
         guard let stored = registry.services[service], stored.container != nil, let old = registry.checks[check] else { return }
         // Another application may have the previous address by now.
-        let hasMoved = definition.map { ($0.name, $0.address, $0.port) != (stored.name, stored.address, stored.port) } == true
+        let hasMoved = definition.map { $0.container != stored.container || $0.address != stored.address || $0.port != stored.port } == true
         let now = registry.backend.now
-        let result = hasMoved ? CheckResult(.critical, "The container has moved") : result(of: old.definition, at: now)
+        let result = hasMoved ? CheckResult(.critical, "The container has restarted or moved") : result(of: old.definition, at: now)
         registry.checks[check]?.heardAt = readAt
         registry.checks[check]?.found = result
         registry.given.note(result, of: check)
@@ -41,6 +41,14 @@ struct ContainerGoal: Sendable {
     func writeService(in registry: isolated ServiceRegistry) async throws(RegistryError) {
         if var definition {
             guard !isRegistered(definition, in: registry) else { return }
+            if let origin = registry.services[service]?.container, origin != definition.container {
+                // The results of the previous run say nothing about this one. The registration starts the probes again.
+                for probe in definition.checks.dropFirst() where registry.checks[probe.id]?.definition.serviceID == service {
+                    registry.checks[probe.id]?.task.take()?.cancel()
+                    registry.checks[probe.id]?.found = CheckResult(probe.status, "")
+                    registry.checks[probe.id]?.streak = CheckStreak()
+                }
+            }
             // One transaction then makes a new instance healthy. The journal does not store this status.
             definition.checks[0].status = result(of: definition.checks[0], at: registry.backend.now).status
             return try await registry.register(definition, for: .caller)

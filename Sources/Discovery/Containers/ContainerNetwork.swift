@@ -31,6 +31,7 @@ struct ContainerNetwork: Sendable {
     /// An address is nil if the port is published for both IP versions.
     private var bindings: [Endpoint] = []
     private var addresses: [String: Address] = [:]
+    private var gateways: [Address] = []
 
     init(_ document: JSONValue) {
         mode = document["HostConfig"]?["NetworkMode"]?.string ?? ""
@@ -45,6 +46,7 @@ struct ContainerNetwork: Sendable {
             }
         }
         for entry in settings.entries(of: "Networks") {
+            gateways += ["Gateway", "IPv6Gateway"].compactMap { Self.address(entry.value[$0]) }
             addresses[entry.key] = Self.address(entry.value["IPAddress"]) ?? Self.address(entry.value["GlobalIPv6Address"])
         }
     }
@@ -65,15 +67,22 @@ struct ContainerNetwork: Sendable {
         }
         // Docker lists a port once for each IP version, and may give the two different numbers.
         let isIPv6 = settings.hostAddress.ipv4 == nil
-        return Dictionary(grouping: bindings, by: \.inner).sorted { $0.key < $1.key }.map { _, all in
+        let reachable = bindings.filter { binding in
+            guard let address = binding.address else { return true }
+            // Every host has the same address on its bridge.
+            return address.isUnspecified ? isIPv6 || address.ipv4 != nil : !gateways.contains(address)
+        }
+        return Dictionary(grouping: reachable, by: \.inner).sorted { $0.key < $1.key }.map { _, all in
             let best = all.first { $0.address.map { ($0.ipv4 == nil) == isIPv6 } ?? true } ?? all[0]
             return Endpoint(inner: best.inner, address: best.address?.isUnspecified == true ? nil : best.address, port: best.port)
         }
     }
 
-    /// Nil also for a loopback address, which would lead every client to its own host.
+    /// Nil also for a loopback or link-local address, which means something else on every host.
     private static func address(_ value: JSONValue?) -> Address? {
         guard case .ip(let address) = ServiceAddress(value?.string ?? "") else { return nil }
-        return address.ipv4.map { $0 >> 24 == 127 } ?? (address.high == 0 && address.low == 1) ? nil : address
+        if let number = address.ipv4 { return number >> 24 == 127 || number >> 16 == 0xA9FE ? nil : address }
+        let isLoopback = address.high == 0 && address.low == 1
+        return isLoopback || address.high >> 48 == 0xFE80 ? nil : address
     }
 }

@@ -84,7 +84,10 @@ actor ContainerReconciler {
         switch state {
         case .up(let result):
             entry.crashedAt = nil
-            do throws(ContainerError) { next = try definitions(of: id).map { goal($0.id, .register($0), result) } } catch {
+            do throws(ContainerError) {
+                let (services, problem) = try definitions(of: id)
+                (next, entry.refusal) = (services.map { goal($0.id, .register($0), result) }, problem)
+            } catch {
                 entry.refusal = error
             }
         case .crashed(let reason):
@@ -104,10 +107,10 @@ actor ContainerReconciler {
         if releasesID { for other in contenders.sorted() where other != id { reconcile(other) } }
     }
 
-    private func definitions(of id: String) throws(ContainerError) -> [ServiceDefinition] {
-        guard let container = entries[id]?.container else { return [] }
+    private func definitions(of id: String) throws(ContainerError) -> (services: [ServiceDefinition], problem: ContainerError?) {
+        guard let container = entries[id]?.container else { return ([], nil) }
         let wanted = try ContainerServices(id: id, container: container, host: registry.rows.host, settings: settings).definitions()
-        for service in wanted {
+        for service in wanted.services {
             guard let rival = goals[service.id], rival.container != id, rival.definition != nil else { continue }
             contenders.insert(id)
             throw ContainerError("another container has the service ID \(service.id): set another SERVICE_ID")
@@ -127,19 +130,23 @@ actor ContainerReconciler {
 
     // MARK: Writing
 
+    private var isEnding: Bool { registry.assumeIsolated { $0.isEnding } }
+
+    private func noteResult(of service: String) { if let goal = goals[service] { registry.assumeIsolated { goal.note(in: $0) } } }
+
     private func pursue(_ goal: ContainerGoal) {
         goals[goal.service] = goal
-        registry.assumeIsolated { goal.note(in: $0) }
+        noteResult(of: goal.service)
         if writing.updateValue(true, forKey: goal.service) == nil { registry.backend.start { await self.write(goal.service) } }
     }
 
     private func write(_ service: String) async {
         await registry.open()
-        while writing[service] == true, let goal = goals[service], !registry.assumeIsolated({ $0.isEnding }) {
+        while writing[service] == true, let goal = goals[service], !isEnding {
             writing[service] = false
             do throws(RegistryError) {
                 try await goal.writeService(in: registry)
-                if let latest = goals[service] { registry.assumeIsolated { latest.note(in: $0) } }
+                noteResult(of: service)
                 if writing[service] == false || goals[service]?.definition != nil { await goal.writeResult(in: registry) }
                 writeErrors[service] = nil
             } catch {

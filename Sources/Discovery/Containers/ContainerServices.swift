@@ -25,34 +25,42 @@ struct ContainerServices {
     /// The ID of the TTL check that mirrors the state of a service's container.
     static func stateCheck(of service: String) -> String { "container:\(service)" }
 
-    /// The first check of each is its `stateCheck`.
-    func definitions() throws(ContainerError) -> [ServiceDefinition] {
-        guard labels.asksForRegistration(settings) else { return [] }
+    /// The first check of each service is its `stateCheck`. The problem says why Traefik cannot route to them.
+    func definitions() throws(ContainerError) -> (services: [ServiceDefinition], problem: ContainerError?) {
+        guard labels.asksForRegistration(settings) else { return ([], nil) }
         if let fault = labels.fault { throw fault }
+        func isUsable(_ port: ContainerPort) -> Bool { labels.byPort[port.number]?["ignore"] == nil }
         let routedPorts = labels.traefik.compactMap(ContainerLabels.traefikPort)
         let named = labels.namedPorts.filter { port in !container.exposedPorts.contains { $0.number == port } }
         let all = container.network.endpoints(
             declared: container.exposedPorts + routedPorts + named.map { ContainerPort(number: $0) }, settings)
-        let usable = all.filter { labels.byPort[$0.inner.number]?["ignore"] == nil }
-        // Only one service gets Traefik's tags, or Traefik would spread the requests over all ports.
-        let routed = (usable.first { routedPorts.contains($0.inner) } ?? usable.first)?.inner
+        // Only Traefik's own choice gets its tags. Falling back to another port could make an administrative one public.
+        let routed = (routedPorts.isEmpty ? container.exposedPorts + all.map(\.inner) : routedPorts).filter(isUsable).min()
+        let routing = all.first { $0.inner == routed }.flatMap { traefikTags(at: $0, among: all) }
         let wantsAll = settings.registersAll || labels.isEnabled == true || labels.common["name"] != nil
-        let chosen = usable.filter {
-            wantsAll || labels.byPort[$0.inner.number]?["name"] != nil || labels.enablesTraefik && $0.inner == routed
-        }
-        guard !chosen.isEmpty || !labels.isExplicit || usable.count < all.count else {
-            throw ContainerError(
-                "other hosts cannot reach its port: publish it on an address other than loopback, or set containers.network")
+        let chosen = all.filter { endpoint in
+            let isRouted = labels.enablesTraefik && routing != nil && endpoint.inner == routed
+            return isUsable(endpoint.inner) && (wantsAll || isRouted || labels.byPort[endpoint.inner.number]?["name"] != nil)
         }
         guard chosen.count <= Self.serviceLimit else {
             throw ContainerError("it has more than \(Self.serviceLimit) ports: name only those to register, as in SERVICE_80_NAME")
         }
+        // Traefik exposes services without tags by default.
+        let unrouted = labels.traefik.isEmpty ? [] : ["traefik.enable=false"]
         var services: [ServiceDefinition] = []
         for endpoint in chosen {
-            let tags = endpoint.inner == routed ? try traefikTags(at: endpoint, among: all) : []
+            let tags = endpoint.inner == routed ? routing ?? unrouted : unrouted
             services.append(try definition(at: endpoint, adding: tags, isOneOfMany: wantsAll && all.count > 1, beside: services))
         }
-        return services
+        if labels.enablesTraefik, routing == nil {
+            return (
+                services, ContainerError("Traefik cannot reach it: name its port in a loadbalancer.server.port label, and publish that")
+            )
+        }
+        guard services.isEmpty, labels.isExplicit, all.map(\.inner).allSatisfy(isUsable) else { return (services, nil) }
+        throw ContainerError(
+            "other hosts cannot reach its port: publish it, but not on loopback or the bridge. On the host's network, name it as in "
+                + "SERVICE_80_NAME")
     }
 
     private var defaultName: String {
@@ -68,7 +76,7 @@ struct ContainerServices {
         let (port, values) = (endpoint.inner.number, labels.values(for: endpoint.inner.number))
         let name = labels.byPort[port]?["name"] ?? (values["name"] ?? defaultName) + (isOneOfMany ? "-\(port)" : "")
         guard Container.isIdentifier(name) else {
-            throw ContainerError("'\(name.prefix(100))' is not a service name: set SERVICE_NAME to at most 255 letters, digits and hyphens")
+            throw ContainerError("'\(name.prefix(100))' is not a service name: use letters, digits and hyphens, or set patina.enable=false")
         }
         if let given = values["id"], given.utf8.count > Self.idBytes || !given.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) {
             throw ContainerError("SERVICE_ID must have at most \(Self.idBytes) printable ASCII characters, without spaces")
@@ -90,7 +98,9 @@ struct ContainerServices {
             ("ID", .string(service)), ("Name", .string(name)), ("Address", .string(endpoint.address?.host ?? "")),
             ("Port", .integer(Int64(endpoint.port))), ("Tags", .array(tags.map { .string($0) })), ("Meta", .object(meta)),
             ("Checks", .array([state, try check(values, of: service, at: endpoint)])))
-        let origin = JSONValue.members(("ID", .string(id)), ("DeregisterAfter", .string(values[Self.deregisterKey] ?? "")))
+        let origin = JSONValue.members(
+            ("ID", .string(id)), ("StartedAt", .string(container.startedAt)), ("DeregisterAfter", .string(values[Self.deregisterKey] ?? ""))
+        )
         do throws(RegistryError) { return try ServiceDefinition(document).owned(by: origin) } catch { throw ContainerError("\(error)") }
     }
 
@@ -113,7 +123,11 @@ struct ContainerServices {
         switch kind {
         case "check_tcp": fields.append(("TCP", target))
         case "check_grpc": fields.append(("GRPC", target))
-        case "check_ttl": fields.append(("TTL", value))
+        case "check_ttl":
+            guard let ttl = GoDuration(value), ttl.value >= .seconds(1) else {
+                throw ContainerError("SERVICE_CHECK_TTL must be at least 1s")
+            }
+            fields.append(("TTL", value))
         default:
             guard value.hasPrefix("/"), value.utf8.allSatisfy({ 0x21...0x7E ~= $0 }) else {
                 throw ContainerError("\(Self.label(kind)) must be a percent-encoded path, such as /health")
@@ -124,16 +138,13 @@ struct ContainerServices {
         return .object(fields.map { .init($0, .string($1)) })
     }
 
-    /// Traefik reads the same settings from tags as from labels, but must connect to the published ports.
-    private func traefikTags(at own: Endpoint, among all: [Endpoint]) throws(ContainerError) -> [String] {
+    /// Traefik reads the same settings from tags as from labels, but must connect to the published ports. Nil if one is not published.
+    private func traefikTags(at own: Endpoint, among all: [Endpoint]) -> [String]? {
         var tags: [String] = []
         for label in labels.traefik {
             var value = label.value
             if let port = ContainerLabels.traefikPort(label) {
-                guard let endpoint = all.first(where: { $0.inner == port && $0.address == own.address }) else {
-                    guard labels.enablesTraefik else { return ["traefik.enable=false"] }
-                    throw ContainerError("\(label.key.prefix(200)) names port \(port.number): publish it at the service's address")
-                }
+                guard let endpoint = all.first(where: { $0.inner == port && $0.address == own.address }) else { return nil }
                 value = "\(endpoint.port)"
             }
             tags.append("\(label.key)=\(value)")

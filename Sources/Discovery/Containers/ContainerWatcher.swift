@@ -51,7 +51,11 @@ package actor ContainerWatcher {
     package func start() async {
         await reconciler.restore()
         guard let engine else { return await deregisterAll() }
-        if !isStopped { tasks = [backend.start { await self.followEvents(of: engine) }, backend.start { await self.keepListing(engine) }] }
+        guard !isStopped else { return }
+        tasks = [
+            backend.start { await self.followEvents(of: engine) }, backend.start { await self.keepListing(engine) },
+            backend.start { [backend] in repeat { await self.readKnownContainers() } while await backend.sleep(for: Limits.listInterval) },
+        ]
     }
 
     /// The services stay registered, because their containers outlive the agent.
@@ -77,7 +81,7 @@ package actor ContainerWatcher {
         let (list, stream) = findings.withLock { ($0.listError, $0.streamError) }
         if let list {
             let text =
-                "cannot list the containers: \(list). Their services become critical within \(Symptom.words(settings.criticalAfter)). "
+                "cannot list the containers: \(list). Unreadable ones become critical within \(Symptom.words(settings.criticalAfter)). "
                 + "Check that the engine runs, and that the agent's user may open containers.socket"
             return [Symptom(.other, text, about: "container engine")]
         }
@@ -119,19 +123,29 @@ package actor ContainerWatcher {
     private func list(_ engine: any ContainerEngine) async throws(ContainerError) {
         let running = try await engine.list()
         guard running.count <= Limits.containers else { throw ContainerError("more than \(Limits.containers) containers are running") }
-        // Only an inspection tells whether a container that is missing from the list has crashed.
-        var due = Set(await reconciler.containers + running)
+        let known = Set(await reconciler.containers)
+        let (all, hasRecovered) = (known.union(running), findings.withLock { $0.listError != nil })
         ignored.formIntersection(running)
-        due.subtract(ignored)
         findings.withLock { found in
             (found.status.isEngineUp, found.listError) = (true, nil)
-            for id in found.readProblems.keys.sorted() where !due.contains(id) { found.readProblems[id] = nil }
+            if hasRecovered { found.streamError = nil }
+            for id in found.readProblems.keys.sorted() where !all.contains(id) { found.readProblems[id] = nil }
         }
+        readLater(all.subtracting(hasRecovered ? [] : known).subtracting(ignored))
+    }
+
+    /// This does not depend on the listing, which a single stuck container can block.
+    private func readKnownContainers() async {
+        var due = Set(await reconciler.containers)
         for id in due.sorted() where backend.mutant == .eventsTrusted {
             guard let container = await reconciler.lastState(of: id) else { continue }
             await reconciler.update(id, to: container)
             due.remove(id)
         }
+        readLater(due)
+    }
+
+    private func readLater(_ due: Set<String>) {
         queue.insert(contentsOf: due.subtracting(queued).sorted(), at: 0)
         queued.formUnion(due)
         startReads()
@@ -144,12 +158,13 @@ package actor ContainerWatcher {
                 findings.withLock { $0.streamError = nil }
                 // Anything may have happened while there was no stream.
                 listingDue.complete(true)
+                await readKnownContainers()
                 while let line = await nextLine() { if let event = ContainerEvent(line) { await handle(event) } }
+                // If the engine is down, a listing says so.
+                listingDue.complete(true)
             } catch {
                 recordFailure { $0.streamError = error }
             }
-            // If the engine is down, a listing says so.
-            if findings.withLock({ $0.streamError == nil }) { listingDue.complete(true) }
         } while await backend.sleep(for: Limits.retryPause)
     }
 
@@ -172,7 +187,7 @@ package actor ContainerWatcher {
 
     /// A hint that does not fit is dropped. The next listing makes up for it.
     private func readSoon(_ id: String) {
-        guard queue.count < Limits.containers, !ignored.contains(id) else { return }
+        guard queue.count < Limits.containers else { return }
         if !queued.insert(id).inserted { queue.removeAll { $0 == id } }
         queue.append(id)
         startReads()
@@ -183,6 +198,7 @@ package actor ContainerWatcher {
         while let engine, !isStopped, reading.count < Limits.concurrentReads, let next = queue.lastIndex(where: { !reading.contains($0) }) {
             let id = queue.remove(at: next)
             queued.remove(id)
+            guard !ignored.contains(id) else { continue }
             reading.insert(id)
             backend.start { await self.read(id, from: engine) }
         }

@@ -24,7 +24,7 @@ package struct EngineSocket: Hashable, Sendable {
 /// Reads a container engine over HTTP.
 package struct EngineClient: ContainerEngine {
     private enum Limits {
-        static let timeout = Duration.seconds(5)
+        static let timeout = Duration.seconds(15)
         static let responseBytes = 16 << 20
         static let eventBytes = 1 << 20
         /// A quiet stream is opened again after this time, in case its connection has died unnoticed.
@@ -37,27 +37,32 @@ package struct EngineClient: ContainerEngine {
     package init(_ socket: EngineSocket) { endpoint = socket.endpoint }
 
     package func get(_ target: String) async throws(ContainerError) -> (status: Int, body: [UInt8]) {
-        let response = try await send(target, isEndless: false)
-        do throws(HTTPClientError) { return (response.head.status, try await response.collect(limit: Limits.responseBytes)) } catch {
-            throw ContainerError("\(error)")
+        do throws(HTTPClientError) {
+            let response = try await client.send(request(target), to: endpoint, timeout: Limits.timeout, coversBody: true)
+            return (response.head.status, try await response.collect(limit: Limits.responseBytes))
+        } catch {
+            throw ContainerError("\(error) (\(endpoint))")
         }
     }
 
     package func stream(_ target: String) async throws(ContainerError) -> @Sendable () async -> [UInt8]? {
-        let response = try await send(target, isEndless: true)
+        let response: AsyncResponse
+        do throws(HTTPClientError) {
+            response = try await client.send(request(target), to: endpoint, timeout: Limits.silence, connectTimeout: Limits.timeout)
+        } catch {
+            // Some releases of Podman send the head only with the first event.
+            guard error == .timedOut else { throw ContainerError("\(error) (\(endpoint))") }
+            return { nil }
+        }
         guard response.head.status == 200 else { throw ContainerError("HTTP status \(response.head.status)") }
         response.limitSilence(to: Limits.silence)
         return { try? await response.nextLine(limit: Limits.eventBytes) }
     }
 
-    private func send(_ target: String, isEndless: Bool) async throws(ContainerError) -> AsyncResponse {
+    private func request(_ target: String) -> ClientRequest {
         var request = ClientRequest("GET", target)
         // A request on a reused connection fails if the engine or a proxy is just closing it as idle.
         request.isAlone = true
-        do throws(HTTPClientError) {
-            return try await client.send(request, to: endpoint, timeout: Limits.timeout, coversBody: !isEndless)
-        } catch {
-            throw ContainerError("\(error) (\(endpoint))")
-        }
+        return request
     }
 }

@@ -129,6 +129,9 @@ def test_from_nothing_to_traefik(workspace: Workspace) -> None:
             change(start % "", True)
             change(f"systemctl stop {unit}; podman kill api; podman wait api; systemctl start {unit}", False)
             change("podman start api", True)
-            change(f"systemctl stop {unit}; podman rm --force --time 0 api", False)
+            # The catalog omits a host whose agent has left.
+            change(f"systemctl stop {unit}; podman rm --force --time 0 api", None if unit == "patina" else False)
             change(f"systemctl start {unit}", None)
+            rows = "SELECT count(*) FROM consul_services WHERE name = 'api'"
+            wait_until(lambda rows=rows: first.run("patina", "query", rows).stdout.strip() == "0", 60, "the row is deleted")
         wait_until(lambda: "container" not in second.run("patina", "status", expect=None).stdout, 30, "no problem is left")

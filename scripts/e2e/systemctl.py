@@ -89,9 +89,11 @@ def start(unit: str) -> None:
     listener = listen(settings(unit)) if unit.endswith(".socket") else None
     activation = ["exec 3<&0 </dev/null", "export LISTEN_FDS=1 LISTEN_PID=$$"] if listener else []
     script = "\n".join([*walls(service, writable), *activation, f"cd {service.get('WorkingDirectory', '/')}", 'exec "$@"'])
+    # A unit without a sandbox sees later mounts, such as the network namespaces of containers.
+    private = ["unshare", "--mount"] if walls(service, writable) else []
     with open(f"/var/log/{unit}.out", "ab") as log:
         child = subprocess.Popen(
-            ["unshare", "--mount", "sh", "-ec", script, "sh", *become, *shlex.split(service["ExecStart"])],
+            [*private, "sh", "-ec", script, "sh", *become, *shlex.split(service["ExecStart"])],
             stdin=listener.fileno() if listener else subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True)
     with open(f"{STATE}/{unit}.pid", "w") as file:
         file.write(str(child.pid))

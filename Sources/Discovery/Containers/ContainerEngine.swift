@@ -49,8 +49,10 @@ extension ContainerEngine {
 
     private func inspectAlone(_ id: String) async throws(ContainerError) -> Container? {
         let (status, body) = try await get("/containers/\(id)/json")
-        // A 404 from a proxy, or for an unknown route, says nothing about the container.
-        if status == 404, (try? JSONValue(json: body))?["message"]?.string?.lowercased().contains("no such container") == true {
+        // A 404 from a proxy, or for an unknown route, says nothing about the container. Podman answers 500 during a removal.
+        if status == 404 || status == 500,
+            (try? JSONValue(json: body))?["message"]?.string?.lowercased().contains("no such container") == true
+        {
             return nil
         }
         return try Container(Self.document(status, body))

@@ -179,7 +179,7 @@ import Testing
         let labels = "SERVICE_NAME=web SERVICE_80_CHECK_HTTP=/up SERVICE_ID=a SERVICE_K=v traefik.a.loadbalancer.server.port=90"
         let original = try JSONValue(json: response(labels, ports: Self.several, variables: #""SERVICE_TAGS=a,b""#))
         let line = #"{"Type": "container", "Action": "kill", "Actor": {"ID": "c1", "Attributes": {"signal": "15"}}}"#
-        var (random, registered) = (Random(seed: 1), 0)
+        var (random, registered, probes) = (Random(seed: 1), 0, 0)
         for _ in 0..<1_000 {
             let event = ContainerEvent(mutated(try JSONValue(json: Array(line.utf8)), &random).json())
             #expect(event?.id.utf8.contains { $0 <= 0x20 || $0 == UInt8(ascii: "/") } != true)
@@ -189,9 +189,11 @@ import Testing
             for service in all {
                 #expect(service.port > 0 && !service.checks.contains { $0.hasCommand })
                 guard service.address.isEmpty, case .http(let url, _, _, _)? = service.checks.last?.probe else { continue }
+                probes += 1
                 #expect(url.hasPrefix("http://127.0.0.1:\(service.port)/"))
             }
         }
         #expect((200..<900).contains(registered))
+        #expect(probes > 100)
     }
 }

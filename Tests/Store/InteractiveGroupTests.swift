@@ -145,11 +145,35 @@ import Testing
         #expect(accepted == [false, false, true, true])
     }
 
-    @Test("interactive group: no transaction may follow one whose changes cannot be redone", arguments: ["local", "r"])
-    func unrestorable(table: String) throws {
+    @Test("interactive group: rows are kept on both sides of the redo limit", arguments: [65_300, 65_536])
+    func redoLimit(bytes: Int) throws {
+        try withGroup { group, store in
+            let isWithinLimit = bytes < 64 << 10
+            try finish(["INSERT INTO r VALUES (7, 7)"], in: group)
+            try group.begin(by: nil)
+            let insert = [Statement("INSERT INTO r VALUES (8, randomblob(\(bytes))) RETURNING v")]
+            let seen = try group.run(insert)[0].rows?.rows
+            #expect(group.isSingleRowWrite(insert) == isWithinLimit)
+            // The statement that has crossed the limit is redone too.
+            var outcomes = try group.commitFinished().get()
+            try group.finish()
+            #expect(group.isRestorable == isWithinLimit)
+            if isWithinLimit {
+                try group.begin(by: nil)
+                let conflict = [Statement("INSERT OR ROLLBACK INTO r VALUES (1, 1)")]
+                group.rollBack(because: try #require(throws: StoreError.self) { try group.run(conflict) })
+            }
+            outcomes += try group.commitFinished().get()
+            #expect(try store.rows("SELECT v FROM r WHERE id = 8") == seen)
+            return outcomes
+        }
+    }
+
+    @Test("interactive group: no transaction may follow one that has changed a table that is not replicated")
+    func unrestorable() throws {
         try withGroup { group, store in
             try store.connection.execute("CREATE TABLE local (id, v)")
-            try finish(["INSERT INTO \(table) VALUES (7, zeroblob(99999))"], in: group)
+            try finish(["INSERT INTO local VALUES (7, 7)"], in: group)
             #expect(!group.isRestorable)
             return try group.commitFinished().get()
         }

@@ -66,6 +66,21 @@ import Testing
         #expect(copiedRegions.isEmpty)
     }
 
+    @Test("lossy links: a copy may fill a datagram, and writes on both sides of that size reach every host")
+    func sizeLimit() {
+        write(delaying: [1])
+        write()
+        let limit = Limits().datagramBytes
+        net.writeInTurn(versions: 1, bytes: 500)
+        let fitting = 500 + limit - (net.datagrams.map(\.bytes.count).max() ?? 0)
+        for bytes in [fitting, fitting + 1] {
+            let before = net.hosts.dropFirst().map(\.arrivals.count)
+            net.writeInTurn(versions: 1, bytes: bytes)
+            #expect(net.datagrams.map(\.bytes.count).max() == (bytes == fitting ? limit : nil))
+            #expect(net.hosts.dropFirst().map(\.arrivals.count) == before.map { $0 + 1 })
+        }
+    }
+
     @Test("lossy links: the bytes of copies are limited in each second")
     func budget() {
         var links = LossyLinks()

@@ -28,7 +28,7 @@ package struct SharedTranslation {
         translation.literalCalls = []
         translation.assumptions.refuted = []
         guard !declared.isEmpty, var statement = try? translator.translate(query.node, in: translation), statement.planningError == nil,
-            !statement.needsLiterals, statement.constantGrowth <= QueryShape.maximumBytes,
+            !statement.needsLiterals, !statement.hasCurrentTime, statement.constantGrowth <= QueryShape.maximumBytes,
             statement.parameterTypes.prefix(declared.count).allSatisfy(Self.dependsOnlyOnSettings)
         else { return nil }
         inputs = zip(query.literalIndices, statement.parameterTypes).map { ($0, $1) }
@@ -54,7 +54,7 @@ package struct SharedTranslation {
                 continue
             }
             // A word such as 'now' depends on the transaction, which may not have begun.
-            if Self.isTime(type), Self.hasWord(literal.text) { return nil }
+            if type.readsCurrentTime(parsing: literal.text) { return nil }
             guard add({ _ in try type.parse(text: literal.text, context) }) else { return nil }
         }
         for call in calls {
@@ -63,13 +63,7 @@ package struct SharedTranslation {
         return values
     }
 
-    /// The single letters of ISO 8601 do not count.
-    private static func hasWord(_ text: [UInt8]) -> Bool { zip(text, text.dropFirst()).contains { min($0, $1) >= UInt8(ascii: "A") } }
-
-    private static func isTime(_ type: PostgresType) -> Bool { [.date, .time, .timestamp, .timestamptz].contains(type.kind) }
-
     private static func dependsOnlyOnSettings(_ type: PostgresType) -> Bool {
-        if let element = type.element { return !isTime(element) && dependsOnlyOnSettings(element) }
-        return ![.objectName, .record, .void, .opaque].contains(type.kind)
+        ![.objectName, .record, .void, .opaque].contains((type.element ?? type).kind)
     }
 }

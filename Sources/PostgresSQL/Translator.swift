@@ -65,6 +65,7 @@ package struct Translator {
         result.preceding = texts.dropLast()
         if isWrite, let test = result.assumptionTest { result.preceding.insert(test, at: 0) }
         result.needsLiterals = translation.needsLiterals
+        result.hasCurrentTime = translation.hasCurrentTime
         result.locksRows = translation.locksRows
         result.tables = translation.tables.withoutRepeats
         result.readsCatalog = !translation.catalogUses.isEmpty

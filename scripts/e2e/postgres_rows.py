@@ -60,6 +60,17 @@ def test_shared_plans(workspace: Workspace) -> None:
     expect(connection, select.format(10), "ERROR:42703 Ready:I")
 
 
+def test_current_time_in_literals(workspace: Workspace) -> None:
+    """A literal such as 'now' has the time of its own transaction, wherever it stands and however often its statement has run."""
+    connection, _ = session(Server(workspace, "ash", shared=True).start().port)
+    converse(connection, SETUP)
+    values = ["'now'", "coalesce(NULL, ' NOW'::timestamptz)", "'now'::timestamptz(6)", "('{now}'::timestamptz[])[1]", r"E'\tnow'"]
+    for value, key in itertools.product(values, (0, 3, 1, 2, 2)):
+        update = f"UPDATE t SET at = {value} WHERE id <> {key} RETURNING at = now()"
+        for sql in (update, f"> P :{update} | B :: | E : | S", f"SELECT {value} = now() FROM t WHERE id <> {key}"):
+            check("(t)" in (found := converse(connection, sql)), f"{sql}: {found}")
+
+
 def test_rows_and_other_spellings(workspace: Workspace) -> None:
     """Every way of reading returns the same rows across batches, converts other spellings, and fails at a value that does not fit."""
     server, count = Server(workspace, "ash", shared=True).start(), 500

@@ -98,6 +98,8 @@ final class StatementPlan {
     var literals: [Value]?
     /// The statement calls `nextval` or `setval`.
     var changesSequences = false
+    /// See `TranslatedStatement.hasCurrentTime`.
+    private(set) var hasCurrentTime = false
     private var functionCount = 0
     /// For constants that are much larger than their text, because the cache of query texts counts only the text.
     var constantCharge: SessionCharge?
@@ -135,7 +137,7 @@ final class StatementPlan {
             preceding.append("SELECT ?\(translated.bindCount)")
         }
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
-        assumptionTest = translated.assumptionTest
+        (assumptionTest, hasCurrentTime) = (translated.assumptionTest, translated.hasCurrentTime)
         if translated.restartsIdentity { restartedTables = translated.tables }
         isVolatile = !translated.volatileFunctions.isEmpty
         if let model {

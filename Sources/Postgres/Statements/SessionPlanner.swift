@@ -23,22 +23,16 @@ struct SessionPlanner {
     }
 
     func statements(of sql: String, declaredTypes: [PostgresType]?) -> [ClientStatement]? {
-        sql.utf8.count <= PostgresLimits.cachedTextBytes ? texts[Text(sql: sql, declaredTypes: declaredTypes)] : nil
+        guard sql.utf8.count <= PostgresLimits.cachedTextBytes, let known = texts[Text(sql: sql, declaredTypes: declaredTypes)],
+            !known.contains(where: { $0.plan?.hasCurrentTime == true })
+        else { return nil }
+        return known
     }
 
     mutating func remember(_ statements: [ClientStatement], of sql: String, declaredTypes: [PostgresType]?) {
         let bytes = sql.utf8.count + 8 * (declaredTypes?.count ?? 0) + 32
-        guard bytes <= PostgresLimits.cachedTextBytes, !Self.mayNameCurrentTime(sql) else { return }
+        guard bytes <= PostgresLimits.cachedTextBytes else { return }
         if textBytes + bytes > PostgresLimits.cachedTextsBytes { (texts, textBytes) = ([:], 0) }
-        texts[Text(sql: sql, declaredTypes: declaredTypes)] = statements
-        textBytes += bytes
-    }
-
-    /// A literal such as `'now'` gets its value during translation.
-    private static func mayNameCurrentTime(_ sql: String) -> Bool {
-        sql.utf8.split { $0 == UInt8(ascii: "'") || $0 == UInt8(ascii: "$") }.dropFirst().contains { piece in
-            let start = piece.drop { $0 == 0x20 }.prefix(5).map { $0 | 0x20 }
-            return ["now", "today", "tomor", "yeste"].contains { start.starts(with: $0.utf8) }
-        }
+        if texts.updateValue(statements, forKey: Text(sql: sql, declaredTypes: declaredTypes)) == nil { textBytes += bytes }
     }
 }

@@ -60,6 +60,7 @@ final class Translation {
     var locksRows = false
     var assumptions = Assumptions()
     var needsLiterals = false
+    private(set) var hasCurrentTime = false
     /// Nil unless they are to be recorded.
     var bindings: QueryBindings?
     /// Whether the statement keeps state in the function context, which each execution has to reset first.
@@ -197,6 +198,7 @@ extension Translation {
     /// Parses a literal.
     func constant(_ text: [UInt8], as type: PostgresType) throws -> Value {
         let value = try FunctionMeter.scope(context) { try type.parse(text: text, context) }
+        if type.readsCurrentTime(parsing: text) { hasCurrentTime = true }
         try countGrowth(from: text.count + 32, to: value)
         return value
     }

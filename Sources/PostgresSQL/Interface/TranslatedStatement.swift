@@ -49,6 +49,8 @@ package struct TranslatedStatement: Sendable {
     package var assumptionTest: String?
     /// Whether a parameter stands where a literal might let an expression index or a partial index serve the statement.
     package var needsLiterals = false
+    /// A literal such as `'now'` got its value during translation, so no later statement may reuse this one.
+    package var hasCurrentTime = false
 
     package var writes: Bool { command != .select || !preceding.isEmpty }
 

@@ -56,6 +56,9 @@ struct BackupCommand: ParsableCommand {
     }
 
     private func write() async throws {
+        if let folder = Files.parent(of: path), access(folder, F_OK) != 0, errno == ENOENT {
+            throw Failure("the folder \(folder) does not exist: create it first")
+        }
         do {
             if fromAgent { return try await receive() }
             if path == "-" { return try stream() }

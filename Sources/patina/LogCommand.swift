@@ -11,7 +11,7 @@ struct LogCommand: ParsableCommand {
 /// The command `patina log set`.
 struct LogSetCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "set", abstract: "Set the agent's log filter until it exits or `patina log reset` is run.")
+        commandName: "set", abstract: "Set the agent's log filter until it exits or `patina debug log reset` is run.")
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
 

@@ -41,7 +41,7 @@ struct QuarantineRetryCommand: ParsableCommand {
 
     @OptionGroup var format: FormatOptions
 
-    @Argument(help: ArgumentHelp("An ID from patina quarantine list. (default: all entries)", valueName: "id"))
+    @Argument(help: ArgumentHelp("An ID from patina debug quarantine list. (default: all entries)", valueName: "id"))
     var id: String?
 
     func run() async throws {

@@ -61,7 +61,7 @@ struct SyncCheckCommand: ParsableCommand {
 struct SyncReconcileCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "reconcile-gaps", abstract: "Reload the agent's version state from its database.",
-        discussion: "Use this only if `patina sync check-bookie-consistency` fails. Agents normally track their gaps automatically."
+        discussion: "Use this only if `patina debug sync check-bookie-consistency` fails. Agents normally track their gaps automatically."
     )
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -75,7 +75,7 @@ struct SyncBufferedCommand: ParsableCommand {
         commandName: "process-buffered-changes", abstract: "Apply a buffered version whose chunks have all arrived.",
         discussion: """
             This command exists for scripts that were written for Corrosion. The agent applies each version automatically as soon as it \
-            can. `patina db waiting` shows why a version is deferred.
+            can. `patina debug db waiting` shows why a version is deferred.
             """)
 
     @OptionGroup(title: "Global options") var global: GlobalOptions
@@ -121,7 +121,7 @@ struct ActorVersionCommand: ParsableCommand {
 
 /// The arguments that identify one version: an actor ID and a version number.
 struct VersionArguments: ParsableArguments {
-    @Argument(help: "The actor ID, a UUID as printed by `patina sync generate`.")
+    @Argument(help: "The actor ID, a UUID as printed by `patina debug sync generate`.")
     var actorId: ActorID
 
     @Argument(help: ArgumentHelp("The version number.", valueName: "version"))

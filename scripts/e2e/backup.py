@@ -73,6 +73,7 @@ def test_backup_of_a_live_agent(workspace):
     refused = agent.cli("backup", path, expect=1)
     check("the file already exists" in refused.stderr, f"refusal of an existing file: {refused.stderr}")
     agent.cli("backup", expect=2)
+    check("does not exist: create it" in agent.cli("backup", f"{path}.missing/copy.db", expect=1).stderr, "a missing folder is not named")
     agent.check_alive("after the backup")
 
 

@@ -86,7 +86,7 @@ def test_row(workspace: Workspace) -> None:
     manual = (workspace.root / "docs/guides/quarantine.md").read_text()
     query = manual.split("```sql\n")[1].split("\n")[0].replace("ACTOR", entry["actor"]).replace("VERSION", str(entry["version"]))
     check(any(row[0] == "rows" and row[3] == "POISON" for row in source.client().query(query)), "the manual's query finds the row")
-    check(f"patina quarantine retry {entry['id']}" in entry["problem"], entry["problem"])
+    check(f"patina debug quarantine retry {entry['id']}" in entry["problem"], entry["problem"])
     for text in (victim.status()["problems"], victim.log_text(), victim.cli("quarantine", "list").stdout):
         check(entry["problem"] in text, f"the reason is missing from {text}")
     check_equal(victim.client().request("GET", "/v1/health?gaps=0").status, 503, "health without gaps")

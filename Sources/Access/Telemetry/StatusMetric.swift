@@ -100,7 +100,7 @@ extension StatusMetric {
         UInt64(clamping: $0.queueLength)
     }
     static let unapplied = StatusMetric(
-        "unapplied", .gauge, "remote values and rows that the local schema rejects; `patina db waiting FILE` lists them"
+        "unapplied", .gauge, "remote values and rows that the local schema rejects; `patina debug db waiting FILE` lists them"
     ) { UInt64(clamping: $0.heldValues) }
     public static let waitingForSchema = StatusMetric(
         "waiting_for_schema", .gauge, "versions deferred because the local schema lacks a table or column"

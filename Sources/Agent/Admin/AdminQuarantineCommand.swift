@@ -35,7 +35,9 @@ public enum AdminQuarantineCommand: Hashable, Sendable {
             do throws(StoreError) {
                 let released = try await node.releaseFromQuarantine(id)
                 if let id, released.isEmpty {
-                    return [.failure("'\(id.prefix(200))' is not quarantined: `patina quarantine list` prints the ids", code: .notFound)]
+                    return [
+                        .failure("'\(id.prefix(200))' is not quarantined: `patina debug quarantine list` prints the ids", code: .notFound)
+                    ]
                 }
                 return [.json(.members(("retried", .array(released.map(Self.describe))))), .success]
             } catch {

@@ -110,7 +110,7 @@ extension AdminService {
             let message =
                 switch dialect {
                 case .patina:
-                    "the in-memory version bookkeeping differs from the database: run `patina sync reconcile-gaps`, or restart the agent"
+                    "the in-memory bookkeeping differs from the database: run `patina debug sync reconcile-gaps`, or restart the agent"
                 case .corrosion:
                     "bookie mismatch: value_mismatch=\(differing.count), only_in_memory=\(unstored.count), only_in_db=\(unknown.count)"
                 }

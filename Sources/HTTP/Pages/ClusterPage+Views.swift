@@ -274,7 +274,7 @@ extension ClusterPage {
             { name: "First key", kind: "prose", cell: ({ first_key: key }) => key && h("span", { class: "mono" }, visible(key)) },
             amount("Count", "count", whole), amount("Size", "bytes", size),
           ], groups, ({ table, column, reason }) => `${table} ${column} ${reason}`)
-            : empty(waiting + refused > 0 ? sentence("Listing them timed out: use `patina db waiting`.")
+            : empty(waiting + refused > 0 ? sentence("Listing them timed out: use `patina debug db waiting`.")
               : "The local schema accepts all remote changes."));
           const causes = { differs: "the correct value is unknown", dropped: "dropped on this host",
             forgotten: "possibly deleted long ago" };

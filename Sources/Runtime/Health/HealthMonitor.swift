@@ -109,6 +109,6 @@ struct HealthMonitor {
         return Symptom(
             .differingRows,
             "rows on this host differed from those of most other nodes and were repaired: check for programs that write to the "
-                + "database directly, and for disk faults (`patina db check`)")
+                + "database directly, and for disk faults (`patina debug db check`)")
     }
 }

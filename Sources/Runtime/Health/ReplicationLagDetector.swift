@@ -29,7 +29,7 @@ struct ReplicationLagDetector {
         guard isBehind else { return nil }
         let text =
             "replication lag on this host exceeds \(Symptom.words(settings.behind)), so its queries return stale rows. Check "
-            + "its other problems, its disk and its network; `patina sync generate` shows whose writes are missing"
+            + "its other problems, its disk and its network; `patina debug sync generate` shows whose writes are missing"
         return Symptom(.behind, text, about: "own", age: behind)
     }
 }

@@ -44,7 +44,7 @@ struct SlowSubscriberDetector {
             guard entry.isSlow else { continue }
             let text =
                 "a client of the subscription \(each.id) does not keep up with its changes and sees stale rows: restart or fix "
-                + "that client; `patina subs info --id \(each.id)` shows its query"
+                + "that client; `patina debug subs info --id \(each.id)` shows its query"
             symptoms.append(Symptom(.slowSubscriber, text, about: each.id, age: each.stalled))
         }
         return Symptom.limited(symptoms.sorted { $0.subject < $1.subject }, more: "more subscriptions have slow clients")

@@ -49,7 +49,7 @@ struct NodeObservation {
             waitingVersions == 1
             ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
         // There is no reason for versions that waited for a pause, or right after startup. The schema may then be correct.
-        guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina db waiting` shows why" }
+        guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina debug db waiting` shows why" }
         let advice =
             isSchemaShared
             ? "if this persists, `patina schema status` shows where the schema waits, and which host has undeclared tables"
@@ -62,10 +62,10 @@ struct NodeObservation {
     var refusal: String? {
         guard heldValues > 0 else { return nil }
         if heldValues == 1 {
-            return "1 value or row from another node does not fit this node's tables: `patina db waiting` lists it with the reason; "
+            return "1 value or row from another node does not fit this node's tables: `patina debug db waiting` lists it with the reason; "
                 + "give all nodes the same schema, or write it again so that it fits"
         }
-        return "\(heldValues) values or rows from other nodes do not fit this node's tables: `patina db waiting` lists them with the "
+        return "\(heldValues) values or rows from other nodes do not fit this node's tables: `patina debug db waiting` lists them with the "
             + "reasons; give all nodes the same schema, or write them again so that they fit"
     }
 }

@@ -164,7 +164,7 @@ package final class Quarantine: Sendable {
         let all = reports.map { Symptom(.other, $0.problem, about: $0.id) }
         let file = state.withLock { $0.fileProblem }.map { [Symptom(.other, $0)] } ?? []
         // The newest first, because that is the one that stops all merges.
-        return Symptom.limited(all.reversed(), more: "more entries of `patina quarantine list`") + file
+        return Symptom.limited(all.reversed(), more: "more entries of `patina debug quarantine list`") + file
     }
 
     private func report(_ entry: QuarantineList.Entry) -> QuarantineReport {

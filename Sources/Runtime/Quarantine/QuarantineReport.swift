@@ -44,7 +44,7 @@ package struct QuarantineReport: Hashable, Sendable {
 
     /// What is wrong, and what to do.
     package var problem: String {
-        let retry = "run `patina quarantine retry \(id)`" + (entry.work.kind == .schema ? ", then `patina reload`" : "")
+        let retry = "run `patina debug quarantine retry \(id)`" + (entry.work.kind == .schema ? ", then `patina reload`" : "")
         let (effect, fix) =
             switch entry.work.kind {
             case .version: ("this node lacks its changes", "overwrite or delete its rows on another node")
@@ -61,7 +61,7 @@ package struct QuarantineReport: Hashable, Sendable {
             case .derived: ("the index is suspended or the columns keep their values", "change the definition, or fix the rows")
             }
         let crash = entry.signal == 0 ? "ended the agent with a database corruption error" : "crashed the agent with \(cause)"
-        let advice = entry.signal == 0 ? "stop the agent, repair what `patina db check` finds" : "upgrade Patina, or \(fix)"
+        let advice = entry.signal == 0 ? "stop the agent, repair what `patina debug db check` finds" : "upgrade Patina, or \(fix)"
         return "quarantined: \(activity) \(crash), so \(effect): \(advice) and \(retry)"
     }
 }

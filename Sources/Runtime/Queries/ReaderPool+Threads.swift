@@ -222,7 +222,7 @@ extension ReaderPool {
         guard isDue else { return }
         logger.warning(
             "a query could not read the database",
-            metadata: ["reason": "\(error)", "advice": "run `patina db check` to look for corruption"])
+            metadata: ["reason": "\(error)", "advice": "run `patina debug db check` to look for corruption"])
     }
 
     /// Returns true when all rows were delivered, and false if the query was suspended. Another thread may already have resumed it then.

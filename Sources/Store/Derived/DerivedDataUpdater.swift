@@ -123,7 +123,8 @@ final class DerivedDataUpdater {
         let now = replica.options.wallClock()
         if !(0..<DerivedState.repairPeriod).contains(now &- state.repairs.since) { state.repairs = (now, 0) }
         guard state.repairs.count < DerivedState.repairLimit else {
-            return state.record("an index is still corrupt after \(DerivedState.repairLimit) rebuilds in a minute: run `patina db check`")
+            return state.record(
+                "an index is still corrupt after \(DerivedState.repairLimit) rebuilds in a minute: run `patina debug db check`")
         }
         state.repairs.count += 1
         do throws(StoreError) {

@@ -24,7 +24,7 @@ struct FileRescue {
                 isWhole
                 ? "all of its data is saved in \(copy): move that file to \(path), remove \(path)-wal and \(path)-shm, and start "
                     + "the agent again"
-                : "the data that could still be read is saved in \(copy) (check it with \"patina db check\"); the next start "
+                : "the data that could still be read is saved in \(copy) (check it with \"patina debug db check\"); the next start "
                     + "opens \(path) as it is now, and fetches missing data from the other nodes"
         } catch {
             fate = "its data could not be saved to \(copy): \(error)"

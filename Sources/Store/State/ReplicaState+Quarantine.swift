@@ -7,7 +7,7 @@ extension ReplicaState {
         guard crashGuard.note != nil, let work = work() else { return try body() }
         guard !crashGuard.policy.quarantined.contains(work) else {
             throw StoreError(
-                StoreErrorDetail(.notPossibleNow), "this work has crashed the agent and is quarantined: see `patina quarantine list`")
+                StoreErrorDetail(.notPossibleNow), "this work has crashed the agent and is quarantined: see `patina debug quarantine list`")
         }
         let outer = crashGuard.schemaWork
         crashGuard.schemaWork = work

@@ -227,3 +227,26 @@ def test_failing_expressions(workspace: Workspace) -> None:
     session.execute("ALTER TABLE t ADD value text; UPDATE t SET value = s")
     for sql in (exists.format("b.value::int > 0"), exists.format("b.value::int = a.k")):
         check("(2) [SELECT 1]" in converse(session.connection, sql), sql)
+
+
+def test_expressions_keep_their_meaning(workspace: Workspace) -> None:
+    """An index changes no result where SQLite's functions, or the settings with which it was computed, differ from the query's."""
+    agent = Server(workspace, "ash", pg='lease_timeout = "60s"', shared=True).start()
+    session = Session(agent.port)
+    session.execute("CREATE TABLE t (id integer PRIMARY KEY, s text, r float8, b bytea, large text)")
+    session.execute("INSERT INTO t VALUES (1, 'A ', 1 / 3.0, 'a'), (2, '', 1, 'b')")
+    session.execute("CREATE INDEX ON t ((r::text), (b::text)); CREATE INDEX ON t (id) WHERE s IS NOT NULL")
+    for sql in ("SET patina.dialect = sqlite", "CREATE INDEX folded ON t (lower(s))", "RESET patina.dialect"):
+        session.execute(sql)
+    check(uses_indexes(session, "SELECT id FROM t WHERE r::text = '1'"), "the index serves with the default settings")
+    session.execute("SET extra_float_digits = -12; SET bytea_output = escape")
+    agent.client().execute("UPDATE t SET large = hex(zeroblob(500000)) WHERE id = 1")
+    failures = []
+    for condition, row in [
+        ("length(s::bpchar) = 1", 1), ("(s || ' ')::bpchar || 'x' = 'Ax'", 1), ("lower(s)::bpchar = 'a'", 1),
+        ("replace('a', s, nullif(s, '')) IS NULL", 2), ("s || chr(65535) NOT LIKE chr(65533) AND id = 2", 2),
+        ("r::text = '0.333'", 1), ("b::text = 'b'", 2), (f"s NOT LIKE '{'?' * 1000}' AND large > ''", 1),
+    ]:
+        if f"({row}) [SELECT 1]" not in (found := converse(session.connection, f"SELECT id FROM t WHERE {condition}")):
+            failures.append(f"{condition[:60]}: {found}")
+    check(not failures, "\n".join(failures))

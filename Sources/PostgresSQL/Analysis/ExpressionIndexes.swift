@@ -4,6 +4,9 @@ import PatinaSQLite
 import PatinaSchema
 
 extension Translation {
+    /// The smallest limit that `Interrupter` sets for a GLOB pattern in a statement with large values.
+    private static let safePatternBytes = 32
+
     /// Analyses the text of an `ExpressionDefinition`.
     func term(_ node: ParseNode, over inputs: [Term]) throws -> Term {
         let level = QueryLevel(parent: nil)
@@ -22,7 +25,7 @@ extension Translation {
             if let text = text(of: term, as: indexed, inputs) { return text }
         }
         guard let name = term.functionName, name == "lower" || name == "upper", term.arguments[0].source?.column.spelling == .ascii,
-            assumptions.makeCanonical(source)
+            term.type.ordering == .native, assumptions.makeCanonical(source)
         else { return nil }
         return Term(sql: "\(name)(\(term.arguments[0].unchecked))", .text)
     }
@@ -56,6 +59,7 @@ extension Translation {
             return nil
         }
         guard let encoded = indexed.definition else { return plainText(of: term) }
+        guard term.first(where: printsUnlikeIndexes) == nil else { return nil }
         // A change between these two types keeps the index.
         func family(_ type: PostgresType) -> PostgresType { type.base == .varchar ? .text : type.base }
         let (arguments, scratch) = (
@@ -69,6 +73,14 @@ extension Translation {
         return Term(sql: "\(ExpressionFunctions.total)(\(quotedText(encoded)), \(arguments.map(\.storedValue)))", .text)
     }
 
+    /// An index may convert a float or a `bytea` to text, and does so with the default settings.
+    private func printsUnlikeIndexes(_ term: Term) -> Bool {
+        guard case .call(let call) = term.kind, call.function.volatility != .immutable else { return false }
+        let (kinds, settings) = (term.arguments.map { ($0.type.element ?? $0.type).kind }, context.settings)
+        return (term.type.element ?? term.type).kind == .text
+            && (settings.extraFloatDigits <= 0 && kinds.contains(.float) || settings.escapesBytea && kinds.contains(.bytea))
+    }
+
     /// The text that CREATE INDEX stores for an expression that is exact in SQLite. SQLite itself compares it with the indexes.
     private func plainText(of term: Term) -> Term? {
         guard term.isExactInSQLite, term.type.ordering == .native, term.type != .float4 else { return nil }
@@ -76,7 +88,11 @@ extension Translation {
         func isSearch(_ part: Term) -> Bool {
             if case .syntax(let pieces) = part.kind { pieces.contains { $0.containsBytes(of: "SELECT") } } else { false }
         }
-        guard term.first(where: isSearch) == nil else { return nil }
+        func hasLongPattern(_ part: Term) -> Bool {
+            // GLOB needs brackets around its own wildcards.
+            (part.likePattern ?? []).reduce(0) { $0 + ("*?[".utf8.contains($1) ? 3 : 1) } > Self.safePatternBytes
+        }
+        guard term.first(where: { isSearch($0) || hasLongPattern($0) }) == nil else { return nil }
         // The columns must remain terms. No SQL text has a NUL, so it can delimit their numbers.
         var columns: [Term] = []
         let numbered = term.replacing { part in

@@ -6,15 +6,17 @@ extension Term {
     /// The functions whose SQLite form in `StoredExpressionEmitter` has the same result for all values.
     private static let exactFunctions: Set = [
         "=", "<>", "!=", "<", "<=", ">", ">=", "nullif", "length", "char_length", "character_length", "octet_length", "btrim", "ltrim",
-        "rtrim", "replace", "strpos", "position", castName,
+        "rtrim", "strpos", "position", castName,
     ]
 
     /// Whether the text of `StoredExpressionEmitter`, if it has one, gives PostgreSQL's results and errors.
     var isExactInSQLite: Bool {
         switch kind {
         case .constant(let value): return Self.isExact(value, type)
-        case .column(let column): return column.stored?.isStoredAsIs == true || isShortNumericColumn
         case .unchecked where arguments[0].column != nil: return true
+        // A cast to this type only relabels a text, whose trailing spaces then no longer count.
+        case _ where type.oid == PostgresType.bpchar.oid: return false
+        case .column(let column): return column.stored?.isStoredAsIs == true || isShortNumericColumn
         case .call(let call):
             switch call.function.name {
             case "= ANY", "<> ALL":
@@ -22,13 +24,28 @@ extension Term {
                 else { return false }
                 return arguments[0].isExactInSQLite && list.elements.allSatisfy { Self.isExact($0, type) }
             case "/", "%": guard type.kind == .integer, arguments.last?.constant != .integer(-1) else { return false }
-            case "||", "~~", "!~~": guard arguments[0].type.kind == .text else { return false }
+            case "||": guard arguments[0].type.kind == .text else { return false }
+            case "~~", "!~~":
+                guard arguments[0].type.kind == .text, let pattern = likePattern else { return false }
+                // GLOB reads these three characters as the same one.
+                if String(decoding: pattern, as: UTF8.self).unicodeScalars.contains(where: { (0xFFFD...0xFFFF).contains($0.value) }) {
+                    return false
+                }
+            case "replace":
+                // If the text to find is empty, SQLite ignores a NULL replacement.
+                guard (arguments[1].constant?.contentLength ?? 0) > 0 || (arguments[2].constant ?? .null) != .null else { return false }
             case Self.castName where arguments[0].type.kind == .numeric: return false
             case let name: guard Self.exactFunctions.contains(name) else { return false }
             }
         default: break
         }
         return arguments.allSatisfy(\.isExactInSQLite)
+    }
+
+    /// Nil unless the term is LIKE or NOT LIKE with a constant pattern.
+    var likePattern: [UInt8]? {
+        guard functionName == "~~" || functionName == "!~~", case .text(let pattern)? = arguments[1].constant else { return nil }
+        return pattern
     }
 
     /// Such a column holds SQLite's numbers, and NaN as a text, which both systems sort last.

@@ -110,13 +110,13 @@ extension LiveRun.Evidence {
         evidence.commands = commands
         evidence.commands.failedWorkloads = workload.requestErrors
         for entry in workload.entries {
+            if let index = entry.transaction.watchedWorkload, entry.outcome.isSuccess { evidence.commands.failedWorkloads[index] = nil }
             switch entry.outcome {
             case .acknowledged(let actor?, let version?, let rows):
                 evidence.acknowledged.append(
                     LiveEvidence.Acknowledged(node: entry.transaction.node, actor: actor, version: version, rows: rows))
             case .acknowledged: evidence.unchanged += 1
             case .committed(let time):
-                if let request = entry.transaction.request { evidence.commands.failedWorkloads[request.workload] = nil }
                 evidence.commands.writes.append(LiveEvidence.Request(node: entry.transaction.node, time: time))
             case .refused: evidence.refused += 1
             case .unknown:

@@ -104,7 +104,8 @@ struct Compare: ParsableCommand {
             for (index, seed) in series.seeds.enumerated() {
                 _ = try await live.run(seed: seed, into: SeedSeries.folder(of: seed, in: folders[1]), bar, done: 2 * index)
                 bar.show(done: 2 * index + 1, "seed \(seed), simulated")
-                _ = try SimulationCommand.run(file: file, seed: seed, overrides: settings, out: SeedSeries.folder(of: seed, in: folders[0]))
+                _ = try SimulationCommand.run(
+                    file: file, seed: seed, overrides: settings, out: SeedSeries.folder(of: seed, in: folders[0]), build: Version.build)
             }
         }
         return folders

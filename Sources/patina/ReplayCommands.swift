@@ -72,7 +72,7 @@ struct SimReplay: ParsableCommand {
         abstract: "Replay a simulation or a recorded agent, to verify it or inspect its state.",
         discussion: """
             For a folder from sim run --out, the command repeats the run and compares the trace hashes. If they differ, it shows the \
-            first step that differs.
+            first step that differs, and whether the same checks fail. Only the build that made a run is sure to repeat it exactly.
 
             For a folder or log from agent --record, it passes each recorded event to a new node and compares the effects. If they \
             differ, it shows the event and both sets of effects.
@@ -136,6 +136,7 @@ struct SimReplay: ParsableCommand {
 
     private func replayRun() throws {
         var command = ReplayCommand(directory: folder)
+        command.build = Version.build
         command.until = until
         command.node = node
         command.against = against

@@ -170,8 +170,7 @@ struct SimCapture: ParsableCommand {
             let schema = try await client.schema()
             return schema.isShared ? schema.tables : nil
         } catch .refused(let reason) {
-            // Release 0.4.0 has neither this command nor the shared schema.
-            Output.error("warning: assuming schema files, because the agent did not describe its schema: \(reason)")
+            guard await client.lacksSchemaCommands() else { throw Failure("the agent did not describe its schema: \(reason); try again") }
             return nil
         } catch {
             throw Failure("\(error)")

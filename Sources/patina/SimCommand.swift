@@ -93,7 +93,8 @@ struct SimRun: ParsableCommand {
 
     private func simulate(seed: UInt64?, _ mutant: Mutant?, folder: String?) throws(ScenarioError) -> RunPrinter.Run {
         let report = try SimulationCommand.run(
-            file: scenario.file, seed: seed, overrides: scenario.settings, draws: drawOption.draws, mutant: mutant, out: folder)
+            file: scenario.file, seed: seed, overrides: scenario.settings, draws: drawOption.draws, mutant: mutant, out: folder,
+            build: Version.build)
         return RunPrinter.Run(report: report, json: report.json, folder: folder)
     }
 }

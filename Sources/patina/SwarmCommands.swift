@@ -80,6 +80,7 @@ struct SimSwarm: ParsableCommand {
         command.keepGoing = keepGoing
         command.executable = Environment.executable
         command.directory = out
+        command.build = Version.build
         command.isGuided = guided
         command.mutant = try mutant.map(SimRun.parseMutant)
         let ticker = Ticker()

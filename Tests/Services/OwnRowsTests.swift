@@ -1,9 +1,11 @@
 // Goal: the tables say what is registered at a host, whatever has become of them, and nothing is written that they say already.
 // Method: a registry on the tables of a real store, in which rows are changed as crashes, backups and other hosts do.
 
+import CSQLite
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
+import PatinaStore
 import TestSupport
 import Testing
 
@@ -12,6 +14,12 @@ import Testing
 
 @Suite struct OwnRowsTests {
     private static let web = #"{"Name":"web","Port":81,"Tags":["a"],"Check":{"CheckID":"up","TTL":"1h"}}"#
+
+    @Test("own rows: a missing table is recognised while the schema changes")
+    func missingDuringDDL() {
+        #expect(ServiceTables.isMissing(.sqlite(code: SQLITE_SCHEMA, message: "no such table: consul_details", sql: nil)))
+        #expect(!ServiceTables.isMissing(.sqlite(code: SQLITE_SCHEMA, message: "database schema has changed", sql: nil)))
+    }
 
     @Test(
         "own rows: one that differs in anything is written again, after a start and while the agent runs",

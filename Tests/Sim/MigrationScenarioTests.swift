@@ -140,6 +140,35 @@ import Testing
         #expect(try !run(schema, Self.workload("INSERT INTO items (id) VALUES (1), (1)"), Self.rule()).valid)
     }
 
+    @Test("workloads: one of keys or services fails if none of its requests succeeds", arguments: ["kv", "register"])
+    func failedRequests(kind: String) throws {
+        let workloads = (0..<2).map { "[[workload]]\nkind = '\(kind)'\nrate = '10/s'\nat = 'node:\($0)'\nto = '2s'\n" }.joined()
+        for (fault, cause) in [("crash", "node:1 was not running"), ("disk-full", "node:1 ")] {
+            let report = try run(workloads, "[[fault]]\nkind = '\(fault)'\nselect = 'node:1'\nat = '900ms'\n", Self.rule())
+            let failed = report.checks.filter { $0.name.hasPrefix("workload") }
+            #expect(failed.map(\.name) == ["workload.1 runs"] && failed.allSatisfy { !$0.valid && $0.detail.contains(cause) }, "\(failed)")
+        }
+    }
+
+    @Test("workloads: a built-in one fails if the schema rejects all of its writes")
+    func rejectedWrites() throws {
+        let workloads = ["1s", "2500ms"].map { "[[workload]]\nkind = 'upsert'\nrate = '20/s'\nfrom = '\($0)'\n" }.joined()
+        let report = try run("[schema]\nshared = true\n", workloads, Self.ddl("ALTER TABLE items RENAME TO things"), Self.rule())
+        #expect(report.checks.filter { !$0.valid }.map(\.name) == ["workload.1 runs"], "\(report.checks)")
+    }
+
+    @Test("migrations: one that did not run fails beside a random fault too, and leaves a swarm's seed without a verdict")
+    func missedMigration() throws {
+        let crash = "[[fault]]\nkind = 'crash'\nselect = 'node:0'\nat = '1900ms'\nfor = '200ms..300ms'\n"
+        let migration = Self.ddl("ALTER TABLE t ADD m integer")
+        let report = try run(Self.postgres, migration, crash, Self.rule())
+        #expect(report.checks.filter { !$0.valid }.map(\.name) == ["faults strike"], "\(report.checks)")
+        #expect(report.faults[0].shortfall == "node:0 was not running")
+        let result = WorkerResult(report)
+        #expect(result.valid && result.evaluatedNothing && result.unevaluated.map(\.check) == ["faults strike"])
+        #expect(try run(Self.postgres, migration, migration.replacing("node:0", with: "node:1"), crash, Self.rule()).valid)
+    }
+
     @Test("rules: one about services is evaluated without further settings")
     func servicesRule() throws {
         #expect(try run(Self.rule("SELECT 1 UNION ALL SELECT 2 FROM __patina_services")).checks[0].facts?.rows == [["1 = 1"]])
@@ -164,6 +193,7 @@ import Testing
             (workload("BEGIN; SELECT n FROM t; SELECT {read.m}; COMMIT"), "earlier results are n"),
             (workload("SET TIME ZONE 'Asia/Tokyo'"), "not supported"), (workload("SELECT $a$ /*"), "unterminated"),
             (workload("LOCK TABLE s"), "does not exist"), (workload("BEGIN READ ONLY; DELETE FROM t; COMMIT"), "cannot write"),
+            (workload("BEGIN; SELECT 1; DELETE FROM t; SELECT 1; SELECT 1; COMMIT", "once = '1s'\nthink = '1s..3s'"), "writer for 6s"),
             (rule("WITH d AS (DELETE FROM t RETURNING id) SELECT * FROM d"), "must be a SELECT"),
             (ddl("ALTER TABLE s ADD a int"), "the migration cannot run"), ("shared = false\n", "need the shared schema"),
             ("[node]\ndefaults = 'node'\n", "need defaults"), ("migrations = 'nowhere'\n", "not a readable folder"),

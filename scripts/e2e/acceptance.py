@@ -1,6 +1,6 @@
 """The main tutorial, as written: an application is deployed, captured, simulated with a migration under a partition, and run live.
 
-The commands run in an empty folder with a copy of the executable. `make test-packages` runs them with the executable of the archive.
+The commands run in an empty folder. `scripts/installing/run.py tutorial` runs them with the executable and the page of the Debian package.
 """
 
 import contextlib
@@ -9,7 +9,6 @@ import json
 import os
 import pathlib
 import re
-import shutil
 import signal
 import subprocess
 import time
@@ -31,9 +30,10 @@ class Tutorial:
         self.workspace, self.folder, programs = workspace, workspace.directory / "empty", workspace.directory / "bin"
         for folder in (self.folder, programs):
             folder.mkdir()
-        shutil.copy(workspace.patina, programs / "patina")
+        (programs / "patina").symlink_to(workspace.patina)
         self.environment = {**os.environ, "PATH": f"{programs}:{os.environ['PATH']}", "TMPDIR": str(workspace.directory)}
-        text = (workspace.root / PAGE).read_text()
+        manual = workspace.patina.parent.parent / "share/doc/patina"
+        text = ((manual if manual.is_dir() else workspace.root) / PAGE).read_text()
         printed = sorted(set(re.findall(r"127\.0\.0\.1:(\d+)", text)))
         ports = dict(zip(printed, free_ports(len(printed)), strict=True))
         text = re.sub(rf"\b({'|'.join(printed)})\b", lambda found: str(ports[found[0]]), text)

@@ -4,6 +4,8 @@ import json
 import os
 import pathlib
 import re
+import socket
+import socketserver
 import subprocess
 import threading
 import time
@@ -273,6 +275,38 @@ schema.sql = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, value TEXT DEFAUL
     edited = schema.read_text() + "-- mine"
     schema.write_text(edited)
     check_equal((json.loads(run(command).stdout)["scenario_written"], schema.read_text()), (False, edited), "an edited schema file")
+
+
+def test_refused_schema(workspace: Workspace) -> None:
+    """A capture assumes schema files only if the agent is too old to describe its schema."""
+    (agent,) = workspace.cluster(1)
+    error = {"msg": "refused"}
+
+    class Proxy(socketserver.StreamRequestHandler):
+        def handle(self) -> None:
+            with socket.socket(socket.AF_UNIX) as upstream, upstream.makefile("rb") as responses:
+                upstream.connect(str(agent.admin))
+                while head := self.rfile.read(4):
+                    command = self.rfile.read(int.from_bytes(head))
+                    if "Schema" in json.loads(command):
+                        self.reply(json.dumps({"Error": error}).encode())
+                        continue
+                    upstream.sendall(head + command)
+                    while (frame := responses.read(int.from_bytes(responses.read(4)))).startswith(b'{"Json"'):
+                        self.reply(frame)
+                    self.reply(frame)
+
+        def reply(self, frame: bytes) -> None:
+            self.wfile.write(len(frame).to_bytes(4) + frame)
+
+    path, out = workspace.directory / "proxy.sock", workspace.directory / "app.toml"
+    with socketserver.UnixStreamServer(str(path), Proxy) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        for code, status in (("overloaded", 1), ("bad_request", 0)):
+            error["code"] = code
+            said = run([workspace.patina, "sim", "capture", "--admin-path", path, "--out", out, "--window", "1s"], expect=status).stderr
+            check_equal(("did not describe its schema" in said, out.exists()), (status == 1, status == 0), f"the outcome of {error}")
+        server.shutdown()
 
 
 @timed

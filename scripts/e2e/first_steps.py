@@ -124,6 +124,22 @@ def test_first_cluster(workspace: Workspace) -> None:
 
 
 @needs_root
+def test_join_with_same_table(workspace: Workspace) -> None:
+    """With schema files, the rows of an agent that ran alone merge with those of the cluster's table of the same name."""
+    with installed(workspace, 2) as (first, second):
+        first.shell("patina init cluster 10.0.0.1")
+        second.shell("useradd --system patina; install -d -o patina -g patina /var/lib/patina")
+        second.write("/etc/patina/config.toml", LONE.replace("[gossip]", 'schema_paths = ["/etc/patina/schema"]\n[gossip]'))
+        second.write("/lib/systemd/system/patina.service", "[Service]\nType=notify\nUser=patina\nExecStart=patina agent\n")
+        for number, host in enumerate((first, second)):
+            host.write("/etc/patina/schema/notes.sql", "CREATE TABLE notes (id INTEGER NOT NULL PRIMARY KEY);")
+            host.shell(f"systemctl start patina; patina exec 'INSERT INTO notes VALUES ({number})'")
+        second.run("patina", "init", "join", text=first.shell("patina join-token create"))
+        read = "patina query 'SELECT id FROM notes ORDER BY id'"
+        wait_until(lambda: all(host.shell(read).split() == ["0", "1"] for host in (first, second)), 30, "both have both rows", pause=0.1)
+
+
+@needs_root
 def test_join_while_all_are_down(workspace: Workspace) -> None:
     """`init join` starts a member's agent even if no other member answers, except with --no-start or a foreign token."""
     with installed(workspace, 3) as (first, second, other):

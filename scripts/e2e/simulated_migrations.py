@@ -64,6 +64,7 @@ def test_layouts(workspace: Workspace) -> None:
         ("-- +migrate Up notransaction\nSELECT 1; SELECT 2;", 11, "several transactions"),
         ("BEGIN; SELECT 1; END; SELECT 2;", 11, "several transactions"),
         ("SELECT 1;", 12, "11_c would be skipped"),
+        ("SELECT 1;", 11, "12_d would be skipped"),
     ):
         write(workspace, "sqlx", {"11_c.sql": sql, "12_d.sql": DOWN})
         write(workspace, ".", {"more.toml": f"{text}[[fault]]\nkind = 'ddl'\nselect = '*'\nat = '5s'\nmigration = {version}\n"})
@@ -74,6 +75,7 @@ def test_layouts(workspace: Workspace) -> None:
 def test_first_verdict(workspace: Workspace) -> None:
     """The starter writes every table and passes. With its partition, it finds the writes that the newest migration strands."""
     write(workspace, "migrations", {"V1__tables.sql": APPLICATION, "V2__drop.sql": "ALTER TABLE domains DROP price"})
+    write(workspace, "migrations", {"R__views.sql": "CREATE OR REPLACE VIEW states AS SELECT state FROM domains"})
     check_equal(sim(workspace, "new", "migrations").stderr, "", "the warnings")
     printed = sim(workspace, "run", "scenario.toml", "--out", "run").stdout
     check_equal(re.findall(r"workload.write-(\w+): [1-9]", printed), ["Tenant", "domains", "log"], "the tables written")

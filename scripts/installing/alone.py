@@ -56,7 +56,6 @@ def archive(dist: pathlib.Path, work: pathlib.Path) -> None:
     tests = pathlib.Path(__file__).resolve().parents[1] / "e2e/run.py"
     patina = shutil.copy(root / "corrosion", work / "patina")
     run([sys.executable, tests, "--patina", patina, "getting_started.first_simulation"], timeout=300)
-    print(run([sys.executable, tests, "--patina", patina, "acceptance.whole_tutorial"], timeout=1800).stdout)
     (root / "schema.sql").write_text(SCHEMA)
     (root / "etc/hosts").write_text("127.0.0.1 listed\n")
     (root / "etc/resolv.conf").write_text(f"nameserver {OWN_ADDRESS}\n")

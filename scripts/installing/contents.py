@@ -8,7 +8,7 @@ import sys
 
 from harness import check, check_equal, run
 from pins import Pin
-from system import ROOT
+from system import ROOT, debian_release
 
 
 def check_pinned(report: str, **pins: Pin) -> None:
@@ -57,6 +57,13 @@ def documentation(dist: pathlib.Path, work: pathlib.Path) -> None:
         missing = [path for path in ["index.html", "assets/search-index.js", *named] if not (folder / path).is_file()]
         check_equal(missing, [], f"files that {folder} lacks")
         run([patina, "sim", "run", folder / "scenarios/mistakes/lost-increments-repaired.toml"], cwd=work)
+
+
+def tutorial(dist: pathlib.Path, work: pathlib.Path) -> None:
+    """the Debian package's executable follows the package's tutorial in an empty folder, from deployment to live runs"""
+    run(["dpkg-deb", "--extract", *dist.glob(f"patina_*deb{debian_release()}_*.deb"), work])
+    tests = [sys.executable, ROOT / "scripts/e2e/run.py", "--patina", work / "usr/bin/patina"]
+    print(run([*tests, "acceptance.whole_tutorial"], timeout=1800).stdout)
 
 
 def monitoring(dist: pathlib.Path, work: pathlib.Path) -> None:

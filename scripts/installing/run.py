@@ -93,7 +93,7 @@ def main() -> int:
         outside.append(("same_bytes", contents.same_bytes.__doc__, lambda _: contents.same_bytes(dist, arguments.again)))
     try:
         outside += of_scripts(dependencies.build_libraries)
-        inside = of_dist(alone.archive, alone.image) + of_scripts(dependencies.servers) + [
+        inside = of_dist(contents.tutorial, alone.archive, alone.image) + of_scripts(dependencies.servers) + [
             (f"debian{number}.{story.__name__}", story.__doc__, functools.partial(story, debian(number))) for number, story in on_hosts]
         results = [passes(*test) for test in outside]
         hosts.leave_this_machine()

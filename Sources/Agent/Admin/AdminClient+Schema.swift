@@ -9,4 +9,7 @@ extension AdminClient {
             .compactMap(\.string)
         return (DeclaredSchema(describing: statements), shown["shared"] == .boolean(true))
     }
+
+    /// True for releases up to 0.4, which have neither the schema commands nor the shared schema.
+    package func lacksSchemaCommands() async -> Bool { await lacks(SchemaRequest.show.json) }
 }

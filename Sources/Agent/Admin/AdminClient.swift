@@ -109,6 +109,17 @@ public struct AdminClient: Sendable {
         }
     }
 
+    /// Whether the agent is too old to know a command. The command is sent, so it must be valid and change nothing.
+    func lacks(_ command: JSONValue) async -> Bool {
+        let response = try? await converse { connection in
+            _ = try exchange(.speak(.patina), over: connection, log: { _, _ in })
+            try connection.send(command.json())
+            return try connection.receive(until: .now + timeout).map { try AdminResponse(json: $0) }
+        }
+        guard case .failure(_, let code)? = response else { return false }
+        return code == nil || code == .badRequest
+    }
+
     /// Whether any process accepts connections on the socket.
     public func isAnswered() async -> Bool { (try? await converse { _ in true }) ?? false }
 

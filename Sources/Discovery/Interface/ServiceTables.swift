@@ -85,5 +85,9 @@ public enum ServiceTables {
     }
 
     /// Whether SQLite reported that one of the tables does not exist.
-    package static func isMissing(_ error: StoreError) -> Bool { error.code == .noSuchTable }
+    package static func isMissing(_ error: StoreError) -> Bool {
+        // If DDL commits during both of its attempts to compile a statement, SQLite gives this message the code SQLITE_SCHEMA.
+        if case .sqlite(_, let message, _) = error, error.code == .overloaded { return message.hasPrefix("no such table: ") }
+        return error.code == .noSuchTable
+    }
 }

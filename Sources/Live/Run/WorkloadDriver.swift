@@ -24,6 +24,13 @@ final class WorkloadDriver: Sendable {
         case refused
         /// The connection broke before the response, so it may or may not be committed.
         case unknown
+
+        var isSuccess: Bool {
+            switch self {
+            case .acknowledged, .committed: true
+            case .refused, .unknown: false
+            }
+        }
     }
 
     struct Entry: Sendable {
@@ -39,7 +46,7 @@ final class WorkloadDriver: Sendable {
         var late = 0
         var lateness = Histogram()
         var tally: SQLWorkloadTally
-        /// The last error of each workload of keys or services, by its index.
+        /// The last error of each workload, by `PlannedTransaction.watchedWorkload`.
         var requestErrors: [Int: String] = [:]
     }
 
@@ -90,7 +97,9 @@ final class WorkloadDriver: Sendable {
             let failure = if case RequestError.rejected(let failure) = error { failure } else { SQLFailure(.temporary, "\(error)") }
             result.withLock {
                 if let own = transaction.own { $0.tally.refused(own, by: transaction.node, at: .zero + (Monotonic.now - zero), failure) }
-                if let request = transaction.request { $0.requestErrors[request.workload] = failure.message }
+                if let workload = transaction.watchedWorkload, transaction.request != nil || failure.kind != .temporary {
+                    $0.requestErrors[workload] = failure.message
+                }
             }
         }
         result.withLock { $0.entries.append(Entry(transaction: transaction, outcome: outcome, wasCancelled: Task.isCancelled)) }

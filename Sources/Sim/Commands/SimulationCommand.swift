@@ -30,6 +30,14 @@ public enum SimulationCommand {
         file: String, seed: UInt64? = nil, overrides: [String] = [], draws: Bool = false, mutant: Mutant? = nil,
         out directory: String? = nil
     ) throws(ScenarioError) -> SimulationReport {
+        try run(file: file, seed: seed, overrides: overrides, draws: draws, mutant: mutant, out: directory, build: nil)
+    }
+
+    /// - Parameter build: the release and commit of the executable, for the report.
+    package static func run(
+        file: String, seed: UInt64?, overrides: [String] = [], draws: Bool = false, mutant: Mutant? = nil, out directory: String?,
+        build: String?
+    ) throws(ScenarioError) -> SimulationReport {
         var scenario = try Scenario.load(path: file, overrides: overrides)
         let seed = seed ?? scenario.seeds.first
         if draws { scenario = scenario.drawn(seed: seed) }
@@ -39,7 +47,7 @@ public enum SimulationCommand {
         let simulation = Simulation(scenario: scenario, seed: seed, mutant: mutant)
         if directory != nil { simulation.startRecording() }
         var report = simulation.run()
-        report.mutant = mutant?.rawValue
+        (report.mutant, report.build) = (mutant?.rawValue, build)
         report.wallTime = .nanoseconds(monotonicNanoseconds() - started)
         if let directory {
             try write(report.json, to: "\(directory)/report.json")

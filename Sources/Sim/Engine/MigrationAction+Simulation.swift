@@ -6,6 +6,10 @@ extension MigrationAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
             if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
+            if case .statements = source {
+                let reason = host.isUp && host.pausedBy == 0 ? "did not finish it" : "was not running"
+                simulation.referee.noteRefusal(of: firing, "node:\(host.index) \(reason)", replacing: false)
+            }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands else { continue }
             var client = MigratingClient(simulation: simulation, host: host, process: process, store: store, firing: firing)
             do throws(StoreError) { try client.choose(from: source) } catch {

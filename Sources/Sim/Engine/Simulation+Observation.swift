@@ -93,7 +93,7 @@ extension Simulation {
         }
         if mutant == nil, let differing = stores.differingReplicas(losses: losses) { results.append(differing) }
         results += (removals?.failures ?? []) + (sharedSchema?.failures ?? []) + ofAgents
-        results += referee.separation.failures + referee.idleFaults
+        results += referee.separation.failures + referee.idleFaults + referee.workloads.failures(in: scenario)
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: seed, traceHash: timeline.trace.digest.description,
             simulatedTime: scenario.duration, wallTime: nil, events: events, messagesDelivered: metrics.deliveredMessages,

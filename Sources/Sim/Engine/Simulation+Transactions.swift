@@ -91,6 +91,9 @@ extension Simulation {
 
     func failed(_ transaction: PlannedTransaction, _ error: StoreError, _ writer: Int, at host: SimulatedHost) {
         if transaction.own != nil, !error.isOfStorage { return WorkloadClient(self, transaction).refused(error) }
+        if let workload = transaction.watchedWorkload, transaction.request != nil || !error.isOfStorage && !error.isMigrationConflict {
+            referee.workloads.failed(workload, "node:\(host.index) refused it: \(error)")
+        }
         // A migration may add a constraint that the generated rows violate.
         if changesSchemas, error.isRefusedForSchema || scenario.origin != nil && error.isRefusedMigration { return refuse(at: host) }
         if !injector.pretendsSuccess(transaction, of: writer, at: host, by: mutant) {
@@ -107,6 +110,7 @@ extension Simulation {
         timeline.trace.record(.transaction, host: host.index, at: clock.now)
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
+        if let workload = transaction.watchedWorkload { referee.workloads.succeeded(workload) }
         if transaction.isInitial { sqlRunner?.tally.wroteInitialRows() }
         if let position = outcome.position, let positions = agents?.positions,
             let request = positions.answered(with: position, wanting: transaction.confirmations, at: host)

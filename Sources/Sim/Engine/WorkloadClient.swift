@@ -91,11 +91,18 @@ struct WorkloadClient {
     // MARK: Keys and services
 
     private func send(_ request: WorkloadRequest) {
+        guard let workload = transaction.watchedWorkload else { return }
+        let (tally, node) = (simulation.referee.workloads, "node:\(host.index)")
+        // This stands until a response replaces it.
+        tally.failed(workload, host.isUp ? "\(node) was not ready, or did not respond" : "\(node) was not running")
+        let done: ServiceProcess.Completion = { failure in
+            if let failure { tally.failed(workload, "\(node) refused it: \(failure)") } else { tally.succeeded(workload) }
+        }
         switch request.operation {
         case .put(let key, let value): write(KeyValueCell(value), to: key)
         case .delete(let key): write(nil, to: key)
-        case .register(let service, let check): change(service, .register(check))
-        case .deregister(let service): change(service, .deregister)
+        case .register(let service, let check): change(service, .register(check), done)
+        case .deregister(let service): change(service, .deregister, done)
         }
     }
 
@@ -109,8 +116,8 @@ struct WorkloadClient {
         simulation.submit(transaction)
     }
 
-    private func change(_ service: String, _ change: ServiceAction.Change) {
-        guard let process = host.process, simulation.agents?.services?.request(change, of: [service], at: host) == true else {
+    private func change(_ service: String, _ change: ServiceAction.Change, _ done: @escaping ServiceProcess.Completion) {
+        guard let process = host.process, simulation.agents?.services?.request(change, of: [service], at: host, done: done) == true else {
             return simulation.refuse(at: host)
         }
         simulation.performOutputs(of: process, at: host)

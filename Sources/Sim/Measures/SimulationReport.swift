@@ -10,6 +10,8 @@ public struct SimulationReport: Hashable, Sendable {
     public var seed: UInt64
     /// The name of the injected bug. It is omitted from the JSON if nil.
     package var mutant: String?
+    /// The release and commit that made the run. It is omitted from the JSON if nil.
+    package var build: String?
     /// The nodes' `synchronous` setting: `normal`, `full` or `mixed`.
     package var durability: String?
     /// A hash of everything that happened. It is equal for the same scenario, seed and protocol code, and empty for a live run.
@@ -73,6 +75,8 @@ public struct SimulationReport: Hashable, Sendable {
         package var answers: RuleAnswers?
         /// Set if a check of the scenario failed. The implicit checks have only a `detail`.
         package var facts: FailureFacts?
+        /// True if the run lacked what the scenario tests, so that the checks that passed prove nothing.
+        package var voidsRun = false
 
         package init(name: String, valid: Bool, detail: String, occurrences: UInt64? = nil, mustOccur: Bool = false, isJudged: Bool = true)
         {
@@ -174,6 +178,7 @@ public struct SimulationReport: Hashable, Sendable {
             if let mutant { $0.field("mutant", mutant) }
             $0.field("valid", valid)
             $0.field("trace_hash", number: traceHash.isEmpty ? "null" : IndentedJSONWriter.quote(traceHash))
+            if let build { $0.field("build", build) }
             if let durability { $0.field("durability", durability) }
             $0.field("sim_seconds", IndentedJSONWriter.seconds(simulatedTime))
             $0.field("wall_seconds", wallTime.map(IndentedJSONWriter.seconds))

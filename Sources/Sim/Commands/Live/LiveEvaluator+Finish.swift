@@ -52,7 +52,7 @@ extension LiveEvaluator {
         for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
         results += evidence.tally?.results ?? []
         if let first = evidence.rules?.firstViolation { referee.checks.violatedElsewhere(at: first) }
-        results += ownChecks() + idleFaults() + failedWorkloads()
+        results += ownChecks() + idleFaults() + WorkloadTally(failures: evidence.commands.failedWorkloads).failures(in: scenario)
         recorder.sent(all: timings.messages, violation: referee.checks.firstViolation?.nanoseconds, leftOut: timings.messagesLeftOut)
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: evidence.seed, traceHash: "", simulatedTime: scenario.duration,
@@ -111,14 +111,6 @@ extension LiveEvaluator {
         // The marks have no counts of datagrams, which the report would show as zero.
         defer { referee.marks = nil }
         return referee.idleFaults
-    }
-
-    private func failedWorkloads() -> [SimulationReport.CheckResult] {
-        scenario.workloads.indices.compactMap { index in
-            guard let reason = evidence.commands.failedWorkloads[index] else { return nil }
-            let name = "\(scenario.label(ofWorkload: index)) runs"
-            return SimulationReport.CheckResult(name: name, valid: false, detail: "no request succeeded: \(reason)")
-        }
     }
 
     private func countNetwork() {

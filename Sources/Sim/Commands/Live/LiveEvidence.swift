@@ -101,7 +101,7 @@ package struct LiveEvidence: Sendable {
         package var removals: [Request] = []
         /// Why none of the requests of a firing succeeded, by its index in the fault plan.
         package var failures: [Int: String] = [:]
-        /// The same for a workload of keys or services, by its index in the scenario.
+        /// The same for a workload, by `PlannedTransaction.watchedWorkload`.
         package var failedWorkloads: [Int: String] = [:]
 
         package init() {}

@@ -17,6 +17,8 @@ public struct ReplayCommand: Sendable {
     public var against: String?
     /// The bug to inject into all nodes. Nil: the one named in the report.
     public var mutant: Mutant?
+    /// The release and commit of the executable.
+    package var build: String?
 
     /// How many steps are shown before and after the stopping point, how many nodes, and how many steps of a divergence.
     private static let before = 20
@@ -30,6 +32,8 @@ public struct ReplayCommand: Sendable {
         /// False when the traces differ.
         public var isIdentical: Bool
         public var lines: [String]
+        /// False when the runs fail different checks.
+        package var hasSameVerdict = true
 
         /// One JSON object.
         public var json: String {
@@ -37,6 +41,7 @@ public struct ReplayCommand: Sendable {
             writer.object {
                 $0.field("kind", "simulation")
                 $0.field("identical", isIdentical)
+                $0.field("same_verdict", hasSameVerdict)
                 $0.array("lines", of: lines) { line, writer in writer.value(line) }
             }
             return writer.text + "\n"
@@ -56,35 +61,54 @@ public struct ReplayCommand: Sendable {
     // MARK: Comparing
 
     private func compare(_ recorded: RunDirectory) throws(ScenarioError) -> Outcome {
-        let other: (hash: String, digests: DigestList?, name: String)
+        let other: (hash: String, digests: DigestList?, name: String, build: String?, failed: [String])
         if let against {
             let second = try RunDirectory(against)
             guard second.scenario.hash == recorded.scenario.hash, second.seed == recorded.seed else {
                 throw ScenarioError(file: against, line: nil, message: "cannot compare traces: this run has a different scenario or seed")
             }
-            other = (second.traceHash, second.digests, against)
+            other = (second.traceHash, second.digests, against, second.build, second.failedChecks)
         } else {
             let simulation = Simulation(scenario: recorded.scenario, seed: recorded.seed, mutant: mutant ?? recorded.mutant)
             simulation.startRecording()
             let report = simulation.run()
-            other = (report.traceHash, simulation.referee.recorder?.digests, "this build")
+            other = (
+                report.traceHash, simulation.referee.recorder?.digests, "this build", build, report.checks.filter { !$0.valid }.map(\.name)
+            )
         }
-        guard other.hash != recorded.traceHash else {
-            return Outcome(isIdentical: true, lines: ["identical: trace hash \(recorded.traceHash), the same as \(other.name)"])
+        let (isIdentical, hasSameVerdict) = (other.hash == recorded.traceHash, other.failed == recorded.failedChecks)
+        func verdict(_ failed: [String]) -> String { failed.isEmpty ? "passed" : "failed \(failed.joined(separator: ", "))" }
+        var lines = [
+            isIdentical
+                ? "identical: trace hash \(recorded.traceHash), the same as \(other.name)"
+                : "different: trace hash \(recorded.traceHash) recorded, \(other.hash) by \(other.name)"
+        ]
+        if !hasSameVerdict {
+            lines.append("the verdict differs: the recorded run \(verdict(recorded.failedChecks)); \(other.name) \(verdict(other.failed))")
+        } else if !isIdentical {
+            lines.append("the verdict is the same: both runs \(verdict(other.failed))")
         }
-        var lines = ["different: trace hash \(recorded.traceHash) recorded, \(other.hash) by \(other.name)"]
-        guard let own = recorded.digests, let theirs = other.digests else {
-            lines.append("cannot locate the first difference without trace.digests")
-            return Outcome(isIdentical: false, lines: lines)
+        if !isIdentical {
+            if recorded.build != other.build { lines.append(advice(on: recorded)) }
+            lines += firstDifference(of: recorded, from: other.digests)
         }
-        guard let place = own.divergence(from: theirs) else {
-            lines.append("the recorded digests agree: the runs diverge in the last \(max(own.stride, theirs.stride)) steps")
-            return Outcome(isIdentical: false, lines: lines)
+        return Outcome(isIdentical: isIdentical, lines: lines, hasSameVerdict: hasSameVerdict)
+    }
+
+    private func advice(on recorded: RunDirectory) -> String {
+        "\(recorded.build.map { "patina \($0)" } ?? "another build") made this run, and traces change between builds; "
+            + "use that build to repeat it exactly"
+    }
+
+    private func firstDifference(of recorded: RunDirectory, from other: DigestList?) -> [String] {
+        guard let own = recorded.digests, let other else { return ["cannot locate the first difference without trace.digests"] }
+        guard let place = own.divergence(from: other) else {
+            return ["the recorded digests agree: the runs diverge in the last \(max(own.stride, other.stride)) steps"]
         }
-        lines.append("the first \(place.lowerBound) steps are the same; the first difference is at step \(place.upperBound) at the latest")
-        lines.append("these steps in this build:")
-        lines += steps(recorded, from: place.lowerBound + 1, to: place.upperBound)
-        return Outcome(isIdentical: false, lines: lines)
+        return [
+            "the first \(place.lowerBound) steps are the same; the first difference is at step \(place.upperBound) at the latest",
+            "these steps in this build:",
+        ] + steps(recorded, from: place.lowerBound + 1, to: place.upperBound)
     }
 
     private func steps(_ recorded: RunDirectory, from first: UInt64, to last: UInt64) -> [String] {
@@ -154,6 +178,12 @@ public struct ReplayCommand: Sendable {
                 }
             }, watch: watch)
         var lines = ["stopped after step \(number), at \(simulation.clock.now)"]
+        if let own = simulation.referee.recorder?.digests, let place = recorded.digests?.divergence(from: own),
+            place.upperBound <= own.count
+        {
+            lines.append("warning: this shows a new run, which differs from the recorded one after step \(place.lowerBound)")
+            if recorded.build != build { lines.append(advice(on: recorded)) }
+        }
         let nodes = node.map { [$0] } ?? Array((0..<simulation.hosts.count).prefix(Self.nodesMaximum))
         var states = nodes.flatMap(simulation.state)
         if nodes.count < simulation.hosts.count, node == nil {

@@ -5,11 +5,23 @@ import PatinaSimScenario
 
 /// Reads the directory that `--out` wrote: `scenario.toml`, `report.json` and the trace digests.
 struct RunDirectory {
+    private struct Report {
+        let seed: UInt64
+        let mutant: Mutant?
+        let traceHash: String
+        let scenarioHash: String
+        let build: String?
+        let failedChecks: [String]
+    }
+
     let path: String
     let scenario: Scenario
     let seed: UInt64
     let mutant: Mutant?
     let traceHash: String
+    /// Nil for releases up to 0.5, and for a run that a program made through the library.
+    let build: String?
+    let failedChecks: [String]
     /// Nil when the run was made by a build that kept none, or the file was deleted.
     let digests: DigestList?
 
@@ -36,7 +48,7 @@ struct RunDirectory {
             file: path, line: nil, message: "the runs are in subfolders; name the one that you want, such as \(path)/\(first)")
     }
 
-    private static func report(of path: String) throws(ScenarioError) -> (seed: UInt64, mutant: Mutant?, traceHash: String, hash: String) {
+    private static func report(of path: String) throws(ScenarioError) -> Report {
         let file = "\(path)/report.json"
         let seed: UInt64
         do {
@@ -52,7 +64,11 @@ struct RunDirectory {
                     }
                     return mutant
                 }
-                return (seed, mutant, try document.required("trace_hash").string(), try document.required("scenario_hash").string())
+                let failed = try (document["checks"]?.elements() ?? []).filter { (try? $0["valid"]?.boolean()) == false }
+                return try Report(
+                    seed: seed, mutant: mutant, traceHash: document.required("trace_hash").string(),
+                    scenarioHash: document.required("scenario_hash").string(), build: document["build"]?.string(),
+                    failedChecks: failed.map { try $0.required("name").string() })
             }
         } catch let failure as FileAccess.Failure {
             throw ScenarioError(file: file, line: nil, message: "cannot read the report: \(failure.reason)")
@@ -76,12 +92,14 @@ struct RunDirectory {
         self.path = path
         seed = report.seed
         mutant = report.mutant
-        traceHash = report.traceHash
+        (traceHash, build, failedChecks) = (report.traceHash, report.build, report.failedChecks)
         scenario = try Scenario.load(path: "\(path)/scenario.toml")
-        guard scenario.hash == report.hash else {
+        // The file is the canonical form of the build that wrote it, to which this build may add keys.
+        let written = (try? FileAccess.readBytes("\(path)/scenario.toml")).map { hexadecimalString(SHA256.digest(of: $0)) }
+        guard scenario.hash == report.scenarioHash || written == report.scenarioHash else {
             throw ScenarioError(
                 file: "\(path)/scenario.toml", line: nil,
-                message: "the scenario does not match report.json: its hash is \(scenario.hash), but the report has \(report.hash)")
+                message: "the scenario does not match report.json: its hash is \(scenario.hash), but the report has \(report.scenarioHash)")
         }
         let file = "\(path)/trace.digests"
         guard FileAccess.exists(file) else {

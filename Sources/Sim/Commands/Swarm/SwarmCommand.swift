@@ -25,6 +25,8 @@ public struct SwarmCommand: Sendable {
     public var isGuided = false
     /// A bug to inject into all nodes.
     public var mutant: Mutant?
+    /// The release and commit of the executable, for the reports of failed runs.
+    package var build: String?
 
     /// The maximum number of seeds in one swarm.
     public static let countMaximum: UInt64 = 10_000_000
@@ -141,7 +143,7 @@ public struct SwarmCommand: Sendable {
         try SimulationCommand.write(drawn.canonical, to: "\(folder)/scenario.toml")
         // Repeating a run that crashed would crash this process too.
         guard isRecorded, failure.checks.allSatisfy({ $0.name != WorkerResult.deadProcess }) else { return }
-        _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, mutant: mutant, out: folder)
+        _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, mutant: mutant, out: folder, build: build)
     }
 
     /// Joins the reports of shards, as `--out` or `--json` wrote them.

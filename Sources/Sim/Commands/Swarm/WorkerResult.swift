@@ -89,10 +89,11 @@ struct WorkerResult: Hashable {
         traceHash = report.traceHash
         events = report.events
         simulated = report.simulatedTime
-        let failed = report.checks.filter { !$0.valid && !(isVaried && $0.name == SimulationReport.idleFaultsCheck) }
+        // Other seeds may run the migration that this one missed.
+        let failed = report.checks.filter { !$0.valid && !$0.voidsRun && !(isVaried && $0.name == SimulationReport.idleFaultsCheck) }
         failures = failed.map { Failure(check: $0.name, detail: $0.detail, facts: $0.facts) }
-        unevaluated = report.checks.filter { !$0.isJudged }.map { Failure(check: $0.name, detail: $0.detail) }
-        evaluatedNothing = !unevaluated.isEmpty && unevaluated.count == report.checks.count
+        unevaluated = report.checks.filter { !$0.isJudged || $0.voidsRun }.map { Failure(check: $0.name, detail: $0.detail) }
+        evaluatedNothing = !unevaluated.isEmpty && unevaluated.count == report.checks.count || report.checks.contains(where: \.voidsRun)
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
         chaos = report.chaos.map { Occurrence(check: $0.point, count: $0.count) }
         faults = report.faults.map { Occurrence(check: $0.kind, count: UInt64($0.strikes)) }

@@ -92,12 +92,14 @@ final class ServiceCluster: @unchecked Sendable {
     }
 
     /// Returns whether the host took the request.
-    func request(_ request: ServiceAction.Change, of services: [String], at host: SimulatedHost) -> Bool {
+    func request(
+        _ request: ServiceAction.Change, of services: [String], at host: SimulatedHost, done: ServiceProcess.Completion? = nil
+    ) -> Bool {
         let instances = services.map(machines[host.index].instance)
         guard let agent = host.services, agent.takesRequests else { return false }
         switch request {
-        case .register(let check): for instance in instances { agent.register(instance, with: check) }
-        case .deregister: for instance in instances { agent.deregister(instance) }
+        case .register(let check): for instance in instances { agent.register(instance, with: check, done: done) }
+        case .deregister: for instance in instances { agent.deregister(instance, done: done) }
         case .drain: for instance in instances { agent.drain(instance, true) }
         case .random(let seed):
             var random = Random(seed: seed).fork("node", UInt64(host.index))

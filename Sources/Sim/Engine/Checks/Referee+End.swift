@@ -20,20 +20,38 @@ extension Referee {
         accounts.map { account in
             var outcome = SimulationReport.FaultOutcome(
                 id: account.id, kind: account.kind, strikes: account.firings, nodes: account.nodes, lasted: account.lasted,
-                shortfall: account.shortfall)
+                shortfall: shortfall(of: account))
             (outcome.cuts, outcome.datagrams) = (account.cuts, account.datagrams)
             return outcome
         }
     }
 
-    package func noteRefusal(of firing: Int, _ reason: String) { refusals[scenario.faults[faults.occurrences[firing].fault].id] = reason }
+    package func noteRefusal(of firing: Int, _ reason: String, replacing: Bool = true) {
+        let id = scenario.faults[faults.occurrences[firing].fault].id
+        if replacing || refusals[id] == nil { refusals[id] = reason }
+    }
+
+    private func shortfall(of account: FaultSummary) -> String? {
+        account.hadEffect == false ? refusals[account.id] ?? account.shortfall : account.shortfall
+    }
 
     /// An implicit check that fails if a fault had no effect, because the run then proves nothing about that fault.
     package var idleFaults: [SimulationReport.CheckResult] {
-        let idle = accounts.filter(\.isIdle)
+        let accounts = accounts
+        let missed = missedMigrations(accounts)
+        let idle = accounts.filter { $0.isIdle || missed.contains($0.id) }
         guard !idle.isEmpty else { return [] }
-        let detail = idle.map { "\($0.id) had no effect: \(refusals[$0.id] ?? $0.shortfall ?? "")" }.joined(separator: "; ")
-        return [SimulationReport.CheckResult(name: SimulationReport.idleFaultsCheck, valid: false, detail: detail)]
+        let detail = idle.map { "\($0.id) had no effect: \(shortfall(of: $0) ?? "")" }.joined(separator: "; ")
+        var result = SimulationReport.CheckResult(name: SimulationReport.idleFaultsCheck, valid: false, detail: detail)
+        result.voidsRun = !missed.isEmpty
+        return [result]
+    }
+
+    /// The IDs of the application's migrations that no node has run. They are what the scenario tests, so chance does not excuse that.
+    private func missedMigrations(_ accounts: [FaultSummary]) -> [String] {
+        guard scenario.origin != nil else { return [] }
+        let done = zip(scenario.faults, accounts).filter { $1.hadEffect != false }.compactMap { $0.0.script?.text }
+        return scenario.faults.filter { fault in fault.script.map { !done.contains($0.text) } ?? false }.map(\.id)
     }
 
     private func checkAcknowledgedWrites(_ cluster: some ClusterView) {

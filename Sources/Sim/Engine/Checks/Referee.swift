@@ -12,6 +12,7 @@ package final class Referee {
     @exclusivity(unchecked) package var metrics: RunMetrics
     @exclusivity(unchecked) package var checks: CheckTracker
     package var acknowledged: AcknowledgedWrites
+    let workloads = WorkloadTally()
     var paused = PausedWrites()
     var separation = ClusterSeparation()
     /// The number of versions that every node has from the start.
@@ -34,7 +35,7 @@ package final class Referee {
     private var evaluations = 0
     /// The effects of each fault firing, or nil if the engine cannot observe them.
     package var marks: FaultEffects?
-    /// Why a node last refused the statements of a fault, by the fault's ID.
+    /// Why a node last failed to run the statements of a fault, by the fault's ID.
     var refusals: [String: String] = [:]
     /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?

@@ -70,19 +70,24 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
 
     // MARK: Requests
 
-    func register(_ instance: SimulatedInstance, with check: ServiceAction.Check) {
+    /// Receives nil if the request succeeded.
+    typealias Completion = @Sendable (_ failure: (any Error)?) -> Void
+
+    func register(_ instance: SimulatedInstance, with check: ServiceAction.Check, done: Completion? = nil) {
         // A deregistration that was not acknowledged may have ended maintenance mode.
         if instance.isRegistered == nil, instance.isDrained == true { instance.isDrained = nil }
         // A new check is critical until it has run.
         if instance.isRegistered != true || instance.checks != [check] { instance.isRegistered = nil }
         if !instance.checks.contains(check) { instance.checks.append(check) }
-        request(.register(instance.definition(check)), for: instance) { (instance.checks, instance.isRegistered) = ([check], true) }
+        request(.register(instance.definition(check)), for: instance, done: done) {
+            (instance.checks, instance.isRegistered) = ([check], true)
+        }
     }
 
-    func deregister(_ instance: SimulatedInstance) {
+    func deregister(_ instance: SimulatedInstance, done: Completion? = nil) {
         if instance.isRegistered != false { instance.isRegistered = nil }
         let isCertain = !services.lacksOwnRows
-        request(.deregister(service: instance.service), for: instance) {
+        request(.deregister(service: instance.service), for: instance, done: done) {
             instance.isRegistered = false
             // Maintenance mode ends with the service.
             (instance.isDrained, instance.checks) = (isCertain ? false : nil, [])
@@ -102,11 +107,15 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
         controller.perform(.registerExternal(document))
     }
 
-    private func request(_ request: DiscoveryController.Request, for instance: SimulatedInstance, then: @escaping @Sendable () -> Void) {
+    private func request(
+        _ request: DiscoveryController.Request, for instance: SimulatedInstance, done: Completion? = nil,
+        then: @escaping @Sendable () -> Void
+    ) {
         instance.requests += 1
         controller.perform(request) { failure in
             instance.requests -= 1
             if failure == nil, instance.requests == 0 { then() }
+            done?(failure)
         }
     }
 

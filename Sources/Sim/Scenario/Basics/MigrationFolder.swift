@@ -12,6 +12,7 @@ package struct MigrationFolder: Sendable {
         /// Its name or its text has a tool's conventions beyond a leading number.
         package let isMarked: Bool
 
+        var isRepeatable: Bool { version.isEmpty }
         fileprivate var isBaseline: Bool { name.hasPrefix("B") }
     }
 
@@ -40,6 +41,9 @@ package struct MigrationFolder: Sendable {
         }
         guard !migrations.isEmpty else { throw .init(reason: "it has no migrations, such as 001_users.sql or V1__users.sql") }
     }
+
+    /// The newest versioned migration and the repeatable ones that follow it. The first migration is never among them.
+    var newest: ArraySlice<Migration> { migrations[max(1, migrations.lastIndex { !$0.isRepeatable } ?? migrations.count - 1)...] }
 
     /// Whether a folder has an entry that is named like a migration.
     package static func hasVersions(_ path: String) -> Bool { FileAccess.names(in: path).contains { version(of: $0) != nil } }

@@ -18,6 +18,8 @@ package struct FaultSummary: Hashable, Sendable {
     package private(set) var shortfall: String?
     /// True if the fault had no effect, and another seed would not have changed that.
     package private(set) var isIdle = false
+    /// Nil if the effects were not observed.
+    package fileprivate(set) var hadEffect: Bool?
 
     static let cutsMaximum = 16
 
@@ -147,6 +149,7 @@ extension FaultPlan {
         let evaluator = FaultEvaluator(plan: self, scenario: scenario, marks: marks)
         for fault in accounts.indices {
             close(fault)
+            accounts[fault].hadEffect = marks.map { own[fault].contains(where: $0.isMarked) }
             for finding in evaluator.findings(scenario.faults[fault], own[fault]) { accounts[fault].find(finding) }
         }
         return accounts

@@ -23,8 +23,6 @@ package struct WorkloadRequest: Hashable, Sendable {
         case deregister(service: String)
     }
 
-    /// The index of its workload in the scenario.
-    package let workload: Int
     package let operation: Operation
 
     /// A noun phrase for reports.

@@ -36,7 +36,7 @@ extension ScenarioReader {
             if table["until"] != nil {
                 guard let last = try position("until", of: table, in: folder) else { throw try unknownMigration("until", table, folder) }
                 count = last + 1
-            } else if let first = named.min(), let last = named.max(), let gap = (first...last).first(where: { !named.contains($0) }) {
+            } else if let first = named.min(), let gap = folder.migrations.indices[first...].first(where: { !named.contains($0) }) {
                 throw table.error("migrations", "\(folder.migrations[gap].name) would be skipped: add a fault for it, or set until")
             } else if count == 0, named.isEmpty {
                 throw table.error("migrations", "no migration would run on top of these tables: name one in a fault, or set until")

@@ -50,6 +50,24 @@ extension ScenarioReader {
         return workload
     }
 
+    /// A simulated transaction of a `sql` workload keeps the writer until it commits, which an agent allows only within its lease timeout.
+    func validateThinkTimes(_ scenario: Scenario) throws(ScenarioError) {
+        var (settings, timeout) = (scenario.node, scenario.node.machine.leaseTimeout)
+        for override in scenario.nodeOverrides {
+            override.apply(to: &settings)
+            timeout = min(timeout, settings.machine.leaseTimeout)
+        }
+        for (index, workload) in scenario.workloads.enumerated() {
+            guard let own = workload.own, own.begin != nil else { continue }
+            let held = own.think.upperBound * max(0, own.statements.count - own.unlockedReads - 1)
+            guard held > timeout else { continue }
+            throw source.error(
+                at: [.key("workload"), .index(index), .key("think")],
+                "this transaction can hold the writer for \(Quantity.print(held)), and an agent rolls it back once other writes have "
+                    + "waited \(Quantity.print(timeout)): reduce think, or raise lease_timeout in [node]")
+        }
+    }
+
     private func validateNames(
         in template: SQLTemplate, of workload: SQLWorkload, _ key: String, _ table: TableReader
     ) throws(ScenarioError) {

@@ -102,6 +102,7 @@ package struct ScenarioReader {
         try validate(scenario)
         try validateTogether(scenario)
         try validateAgents(&scenario, &probes)
+        try validateThinkTimes(scenario)
         try validateLightNodes(scenario)
         try validateSharedSchema(scenario)
         try validateLatestWriteWins(scenario, &probes)

@@ -30,19 +30,20 @@ extension StarterScenario {
         guard !probe.tables.isEmpty else { throw ScenarioError(file: path, line: nil, message: "the migrations create no table") }
         try self.init(name: name, section: section, probe, store, isShared: true)
 
-        let (earlierProbe, earlierStore) = try stage(folder.migrations.dropLast())
-        guard !earlierProbe.tables.isEmpty, let newest = folder.migrations.last else { return }
-        guard !MigrationFolder.hasSeveralTransactions(newest.file.text, dialect: dialect) else {
+        let (earlierProbe, earlierStore) = try stage(folder.migrations.dropLast(folder.newest.count))
+        guard !earlierProbe.tables.isEmpty, let newest = folder.newest.first else { return }
+        guard !folder.newest.contains(where: { MigrationFolder.hasSeveralTransactions($0.file.text, dialect: dialect) }) else {
             warnings.append("the newest migration has several transactions, so it runs before the workloads start")
             return
         }
         let earlier = try StarterScenario(
             name: name, section: section, earlierProbe, earlierStore, isShared: true, preferring: SQLAnalysis(newest.file.text).names)
-        do { _ = try earlierStore.migrate(newest.file) } catch {
+        do { for each in folder.newest { _ = try earlierStore.migrate(each.file) } } catch {
             warnings.append("the newest migration fails on generated rows, so it runs before the workloads start: \(error)")
             return
         }
         (application, warnings, migration) = (earlier.application, earlier.warnings, newest.name)
+        repeatables = folder.newest.dropFirst().map(\.name)
         about = "The newest migration runs while three nodes write to the application's tables."
     }
 

@@ -12,9 +12,14 @@ package struct StarterScenario: Sendable {
     package var warnings: [String] = []
     /// The name of the migration that runs during the workloads.
     package var migration: String?
+    /// The names of the repeatable migrations that follow it.
+    var repeatables: [String] = []
 
     private var migrationSections: String {
         guard let migration else { return "" }
+        let later = repeatables.map {
+            "[[fault]]\nkind = \"ddl\"\nmigration = \(TOMLText.quote($0))\nselect = \"node:0\"\nat = \"6500ms\"\n\n"
+        }
         return """
             # The run starts with the earlier migrations. Enable the partition below to test whether this one is safe during it.
             [[fault]]
@@ -24,7 +29,7 @@ package struct StarterScenario: Sendable {
             select = "node:0"
             at = "3s"
 
-            # No write may be stranded in a table or column that the migration drops or converts.
+            \(later.joined())# No write may be stranded in a table or column that the migration drops or converts.
             [[check]]
             metric = "host.unseen_writes"
             at_most = 0

@@ -2,7 +2,6 @@ import PatinaProtocol
 
 /// The workloads `kv` and `register`.
 struct AgentScript: WorkloadScript {
-    private let index: Int
     private let requests: AgentWorkload
     private let valueBytes: Int
     private let nodes: [Int]
@@ -10,8 +9,8 @@ struct AgentScript: WorkloadScript {
     /// The node and the service of each instance whose last request registered it.
     private var registered: Set<[Int]> = []
 
-    init(_ requests: AgentWorkload, of workload: Workload, index: Int, nodes: [Int]) {
-        (self.index, self.requests, valueBytes, self.nodes) = (index, requests, workload.rowBytes, nodes)
+    init(_ requests: AgentWorkload, of workload: Workload, nodes: [Int]) {
+        (self.requests, valueBytes, self.nodes) = (requests, workload.rowBytes, nodes)
         keys = KeyChooser(workload.keys)
     }
 
@@ -30,7 +29,7 @@ struct AgentScript: WorkloadScript {
             if !isNew { registered.remove([transaction.node, place]) }
             operation = isNew ? .register(service: names[place], check: check) : .deregister(service: names[place])
         }
-        transaction.request = WorkloadRequest(workload: index, operation: operation)
+        transaction.request = WorkloadRequest(operation: operation)
         return transaction
     }
 }

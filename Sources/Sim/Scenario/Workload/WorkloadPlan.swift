@@ -41,8 +41,9 @@ package struct WorkloadPlan {
                 continue
             }
             if let requests = workload.requests {
-                let script = AgentScript(requests, of: workload, index: index, nodes: nodes)
+                let script = AgentScript(requests, of: workload, nodes: nodes)
                 sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
+                sources[sources.count - 1].watchedWorkload = index
                 continue
             }
             let writer = TableWriter(workload, table: table, shape: tables[table])
@@ -58,6 +59,8 @@ package struct WorkloadPlan {
                 }
             if workload.pool != nil { pooled[sources.count] = PooledWrites(workload, writer) }
             sources.append(WorkloadSource(workload, script: script, from: from, to: to, random: own))
+            // Other scenarios may rely on a workload that never matches the schema.
+            if scenario.origin != nil { sources[sources.count - 1].watchedWorkload = index }
         }
         if let rows = scenario.origin?.rows, !rows.isEmpty {
             sources.append(WorkloadSource(once: MigratedRowsScript(statements: rows), at: .zero + scenario.warmup / 2))

@@ -15,6 +15,8 @@ package struct PlannedTransaction {
     package var dialogue: SQLDialogue?
     /// Set for the workloads `kv` and `register`, which have no statements.
     package var request: WorkloadRequest?
+    /// The index of its workload, if the run fails when that never succeeds. Workloads of kind `sql` have their own check.
+    package var watchedWorkload: Int?
     /// True for the rows of the migrations that precede the run.
     package var isInitial = false
     /// The number of other nodes that must confirm it.
@@ -73,6 +75,8 @@ package struct WorkloadSource {
     /// The final transaction, once the stream has ended.
     private var closing: PlannedTransaction?
 
+    var watchedWorkload: Int?
+
     /// The arrival time of the next transaction, if any.
     package private(set) var next: Instant?
 
@@ -122,7 +126,7 @@ package struct WorkloadSource {
     /// Returns the transaction due at `next`, and advances. `number` is the last write number assigned.
     package mutating func take(number: inout UInt64) -> PlannedTransaction {
         var transaction = closing ?? script.next(number: &number, using: &random)
-        transaction.confirmations = confirmations
+        (transaction.confirmations, transaction.watchedWorkload) = (confirmations, watchedWorkload)
         advance()
         return transaction
     }

@@ -32,6 +32,8 @@ struct FieldReader {
         guard let end = rest.firstIndex(of: 0) else { throw .protocolViolation("invalid string in message") }
         defer { rest = rest[(end + 1)...] }
         guard end > rest.startIndex else { return "" }
+        // `String(validating:)` is not specialised, and costs more than the rest of a short message.
+        if rest[..<end].allSatisfy({ $0 < 0x80 }) { return rest[..<end].withUnsafeBufferPointer { String(decoding: $0, as: UTF8.self) } }
         if isLatin1 { return String(decoding: Latin1.decode(rest[..<end]), as: UTF8.self) }
         guard let text = String(validating: rest[..<end], as: UTF8.self) else {
             throw PostgresError("22021", "invalid byte sequence for encoding \"UTF8\"")

@@ -5,13 +5,14 @@ import PatinaPostgresTypes
 /// It applies the rules that do not depend on SQL. After an error in the extended protocol, it discards messages up to the next Sync.
 /// During COPY FROM it ignores Flush and Sync, and outside of it it ignores COPY's messages, which may follow a failed COPY.
 package struct RequestMachine: Sendable {
+    /// The errors are boxed, because they would make every event twice as large.
     package enum Event: Sendable {
         case needsInput
         case message(FrontendMessage)
         /// The session must report the error and call `fail()`.
-        case invalid(PostgresError)
+        indirect case invalid(PostgresError)
         /// Message boundaries are lost, so the session must report the error and close the connection.
-        case fatal(PostgresError)
+        indirect case fatal(PostgresError)
     }
 
     /// What follows the current message.
@@ -40,6 +41,9 @@ package struct RequestMachine: Sendable {
     package var bufferedBytes: Int { input.count }
 
     package mutating func receive(_ bytes: some Collection<UInt8>) { input.append(bytes) }
+
+    /// Other modules cannot specialise the generic form.
+    package mutating func receive(_ bytes: UnsafeRawBufferPointer) { input.append(bytes) }
 
     package mutating func next() -> Event {
         while true {

@@ -37,6 +37,17 @@ def respond(connection: Connection, sql: str, is_extended: bool) -> list[Message
     return messages
 
 
+def test_integer_parameters(workspace: Workspace) -> None:
+    """Integers on both sides of the limits of the decoder's shortcut get the right value or error."""
+    connection, _ = session(Server(workspace, "ash").start().port)
+    for kind, text, wanted in [
+        ("int2", "32767", "(32767)"), ("int2", "32768", "ERROR:22003"), ("int4", "007", "(7)"), ("int4", "-1", "(-1)"),
+        ("int4", "1x", "ERROR:22P02"), ("int8", "9" * 18, f"({'9' * 18})"), ("int8", "9" * 19, "ERROR:22003"),
+    ]:
+        answer = converse(connection, f"> P : SELECT $1::{kind} | B :: {text} | E : | S")
+        check(wanted in answer, f"{text} as {kind}: {answer}")
+
+
 def test_shared_plans(workspace: Workspace) -> None:
     """Statements that share a plan get the responses of their own translations, also after the schema or the settings have changed."""
     port = Server(workspace, "ash", shared=True).start().port

@@ -171,11 +171,13 @@ def test_cancel_and_advisory_locks(workspace: Workspace) -> None:
 
     converse(second, "select pg_advisory_lock(1)")
     endless = "with recursive n (i) as (select 1 union all select 1 from n) select count(*) from n"
-    for sql in ("select pg_sleep(100)", "select pg_advisory_lock(1)", endless, f"insert into rows (id) {endless}"):
+    insert = f"insert into rows (id) {endless}"
+    for sql in ("select pg_sleep(100)", "select pg_advisory_lock(1)", endless, insert, f"{insert}; select 1"):
         start(sql)
         cancel(key["secret"])
         check(pending(first).endswith("ERROR:57014 Ready:I"), f"`{sql}` is cancelled")
-    check("ERROR:55P03" in converse(first, "insert into rows (id) select 1 from pg_sleep(100)"), "nothing sleeps on the writer")
+    for rest in ("", "; select 1"):
+        check("ERROR:55P03" in converse(first, f"insert into rows (id) select 1 from pg_sleep(100){rest}"), "nothing sleeps on the writer")
 
     converse(first, "select pg_advisory_lock(2)")
     start("select pg_advisory_lock(1)")

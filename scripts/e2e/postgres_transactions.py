@@ -320,6 +320,21 @@ def test_finished_transaction_releases_its_locks(workspace: Workspace) -> None:
         check(pending(client).endswith("[INSERT 0 1] [COMMIT] Ready:I"), "the transaction commits")
 
 
+def test_first_write_of_a_lease(workspace: Workspace) -> None:
+    """A first write that is cancelled in the queue never runs, and one that fails leaves the earlier savepoints usable."""
+    server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()
+    (client, key), (holder,) = session(server.port), sessions(server, 1)
+    rows(holder, "begin; insert into rows (id) values (1)")
+    enqueue(server, client, "Q insert into rows (id) values (2); select 1")
+    rows(holder, f"select pg_cancel_backend({key['pid']})")
+    check_equal(pending(client), "ERROR:57014 Ready:I", "the cancelled write")
+    rows(holder, "commit")
+    for number, begin in [(3, "begin"), (4, REPEATABLE)]:
+        fails(client, f"{begin}; savepoint s; insert into rows (id) values (9), (1)", "23505")
+        rows(client, f"rollback to s; insert into rows (id) values ({number}); commit")
+    check_equal(rows(holder, "select id from rows order by id"), "1 3 4", "the rows")
+
+
 def test_blocked_writer(workspace: Workspace) -> None:
     """The status names the session that holds up a write, and that write passes the transactions that were queued before it."""
     server = Server(workspace, "ash", pg='lease_timeout = "60s"').start()

@@ -47,26 +47,18 @@ extension ConsulHandler {
                         .wait(for: topic, beyond: index, in: keys.mirror, atMost: options.wait, on: loop, foreign: foreignIndexes)
                 }
                 if isWaiting != true { respond(to: read, exchange) }
-            case .put(let key, let flags):
-                write(exchange, for: caller, isPretty) { try await keys.write(KeyValueCell(request.body, flags: flags), to: key) }
-            case .delete(.key(let key)): write(exchange, for: caller, isPretty) { try await keys.write(nil, to: key) }
-            case .delete(.prefix(let prefix)): write(exchange, for: caller, isPretty) { try await keys.delete(prefix: prefix) }
+            case .put(let key, let flags): submit(.put(key, KeyValueCell(request.body, flags: flags)), exchange, for: caller, isPretty)
+            case .delete(let topic): submit(.delete(topic), exchange, for: caller, isPretty)
             }
         } catch {
             exchange.respond(Self.text(error))
         }
     }
 
-    private func write(
-        _ exchange: Exchange, for caller: ServiceCaller?, _ isPretty: Bool, _ body: @escaping @Sendable () async throws -> Void
-    ) {
-        Task {
-            do {
-                if authenticator.isOpen { try await body() } else { try await ServiceCaller.writing(for: caller, body) }
-                exchange.respond(Self.response(200, contentType: "application/json", Array((isPretty ? "true\n" : "true").utf8)))
-            } catch {
-                exchange.respond(Self.text(Refusal(500, (error as? KeyValueError)?.reason ?? "\(error)")))
-            }
+    private func submit(_ write: KeyValueStore.Write, _ exchange: Exchange, for caller: ServiceCaller?, _ isPretty: Bool) {
+        keys.submit(write, as: authenticator.isOpen ? nil : ServiceCaller.name(of: caller), on: loop) { error in
+            if let error { return exchange.respond(Self.text(Refusal(500, error.reason))) }
+            exchange.respond(Self.response(200, contentType: "application/json", Array((isPretty ? "true\n" : "true").utf8)))
         }
     }
 

@@ -77,7 +77,7 @@ extension PostgresSession {
 
     func closeCursor(_ node: ParseNode) throws -> StatementOutcome {
         guard let name = node.string("portalname") else {
-            portals = portals.filter { $0.key.wrappedValue.isEmpty }
+            portals.removeNamed()
             return .done("CLOSE CURSOR ALL")
         }
         _ = try portal(named: name, kind: "cursor")

@@ -180,9 +180,7 @@ extension PostgresSession {
             let conditions = WriteConditions(revision: revision, accept: accept)
             results = try waitForWriter(binding: binding) { sql.transact(statements, if: conditions, answer: $0) }.results
         } else {
-            try takeWriter()
-            guard schemaRevision == revision else { throw StoreError.outdatedPlan }
-            results = try runInLease(statements, binding: binding)
+            results = try writeInLease(statements, revision: revision, binding: binding)
         }
         for result in results {
             for notice in result.notices { send(notice: PostgresError("00000", notice)) }

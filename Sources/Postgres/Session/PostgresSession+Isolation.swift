@@ -13,14 +13,13 @@ extension PostgresSession {
     var mayTakeWriter: Bool { control.principal.rights.map { $0.write != .named([]) || $0.changesSchema } ?? true }
 
     /// Returns when the session holds the writer. The schema may have changed during the wait, but nobody else can change it afterwards.
-    func takeWriter() throws {
+    func takeWriter(_ start: TransactionStart = TransactionStart()) throws {
         guard !transaction.holdsWriter else { return }
         guard mayTakeWriter, !endpoint.isReadOnly else {
             throw PostgresError("42501", "permission denied: the token \(control.request.user) may not write")
         }
         awaitIdentities()
-        let address = Sockets.peerAddress(of: control.socket.descriptor).map { " from \($0)" } ?? ""
-        var terms = LeaseTerms(holder: "PostgreSQL session \(control.key.process)\(address)", contention: endpoint.leaseTimeout)
+        var terms = LeaseTerms(holder: connection.clientName, contention: endpoint.leaseTimeout)
         let snapshot = transaction.handle
         if let snapshot {
             guard let counts = snapshot.changeCounts, transaction.readTables.count <= PostgresLimits.readNames else {
@@ -34,7 +33,7 @@ extension PostgresSession {
         shared.statistics.openLeases.add(1, ordering: .relaxed)
         do {
             transaction.handle = try begin(
-                .write(terms), running: savepoints.map { Statement("SAVEPOINT s\($0)") }, waitingFor: "the writer")
+                .write(terms), start, running: savepoints.map { Statement("SAVEPOINT s\($0)") }, waitingFor: "the writer")
         } catch {
             shared.statistics.openLeases.subtract(1, ordering: .relaxed)
             throw error
@@ -42,30 +41,39 @@ extension PostgresSession {
         (transaction.holdsWriter, connection.lease) = (true, transaction.handle)
         if let lease = transaction.handle { shared.sequenceLocks.noteLease(lease, of: sequences) }
         for index in savepoints { transaction.savepoints[index].isInLease = true }
-        if portals.values.contains(where: { $0.outcome?.rows?.isStreaming == true }) {
+        if portals.all.contains(where: { $0.outcome?.rows?.isStreaming == true }) {
             transaction.earlierSnapshot = snapshot
         } else {
             snapshot?.rollBack()
         }
     }
 
+    /// Runs statements that were planned for `revision` in the lease, which it takes first if necessary.
+    func writeInLease(_ statements: [Statement], revision: UInt64, binding: FunctionBinding?) throws -> [StatementResult] {
+        if !transaction.holdsWriter {
+            let start = TransactionStart(write: transaction.handle == nil ? (statements, revision) : nil)
+            try takeWriter(start)
+            if let result = start.written { return try result.mapError { cause(of: $0, binding: binding) }.get() }
+        }
+        guard schemaRevision == revision else { throw StoreError.outdatedPlan }
+        return try runInLease(statements, binding: binding)
+    }
+
     /// Makes this and all further queries see the same data.
     func isolate(_ plan: StatementPlan) throws {
-        if transaction.handle == nil { transaction.handle = try begin(.snapshot, running: [], waitingFor: "a snapshot") }
+        if transaction.handle == nil { transaction.handle = try begin(.snapshot, TransactionStart(), running: [], waitingFor: "a snapshot") }
         for name in plan.tables where transaction.readTables.count <= PostgresLimits.readNames { transaction.readTables.insert(name) }
     }
 
-    private func begin(_ kind: SQLTransactionKind, running statements: [Statement], waitingFor resource: String) throws
-        -> any SQLTransaction
-    {
+    private func begin(
+        _ kind: SQLTransactionKind, _ start: TransactionStart, running statements: [Statement], waitingFor resource: String
+    ) throws -> any SQLTransaction {
         // The next request fails with the reason, so an expiry needs no action here.
         let handle = sql.begin(kind) { _ in }
-        let slot = Monitor<Result<[StatementResult], StoreError>?>(nil)
-        handle.run(statements, timeout: nil) { result in slot.withLockSignalling { $0 = result } }
-        control.onInterruption { handle.interrupt() }
         let limit = max(PostgresLimits.transactionWait, endpoint.leaseTimeout * 2, variables.effective.lockTimeout ?? .zero)
-        let deadline = Instant.now + limit
-        let result: Result<[StatementResult], StoreError>? = slot.waitWithDeadline { $0.map { .done($0) } ?? .waiting(until: deadline) }
+        writerWait = PostgresLimits.writerWait
+        let result = start.wait(for: handle, opening: statements, until: .now + limit, control)
+        writerWait = nil
         if case .success = result { return handle }
         handle.rollBack()
         guard case .failure(let error) = result else {

@@ -39,7 +39,8 @@ extension PostgresSession {
     }
 
     private func query(_ text: String) throws {
-        (prepared[""], portals[""]) = (nil, nil)
+        if !prepared.isEmpty { prepared[""] = nil }
+        portals[""] = nil
         let charge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
         defer { charge.release() }
         let statements = try statements(of: text, declaredTypes: nil, charge)
@@ -72,10 +73,10 @@ extension PostgresSession {
         // PostgreSQL describes the rows of a query before it runs, and those of anything else only after it has succeeded.
         let isQuery = plan.map { !$0.writes && !$0.locksRows && $0.columns == portal.columns } ?? false
         let unsent = output.bytes.count
-        if isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
+        if isQuery, portal.columns != nil { portal.describe(to: &output) }
         do {
             let outcome = try start(portal, formats: formats, sendsAll: true)
-            if !isQuery, let columns = portal.columns { output.rowDescription(columns, formats: formats) }
+            if !isQuery, portal.columns != nil { portal.describe(to: &output) }
             return (portal, outcome)
         } catch let error as PostgresError where error == .changedResultType && attempt < PostgresLimits.planningAttempts {
             // Starting a query sends nothing, so the client has not seen its description.
@@ -160,8 +161,7 @@ extension PostgresSession {
         try charge.set(parameterBytes, for: "a portal")
         for (index, bytes) in request.parameters.enumerated() {
             let isBinary = request.parameterFormats.isBinary(index)
-            let value = try context.decode(
-                bytes.map(Array.init), as: query.parameterTypes[index], isBinary: isBinary, isLatin1: output.isLatin1)
+            let value = try context.decode(parameter: bytes, as: query.parameterTypes[index], isBinary: isBinary, isLatin1: output.isLatin1)
             // A value can be far larger than its text, so the size of the message is no limit.
             parameterBytes += value.heldBytes
             try charge.set(parameterBytes, for: "a portal")
@@ -199,18 +199,14 @@ extension PostgresSession {
     }
 
     private func describe(_ target: FrontendMessage.Target) throws {
-        let (columns, formats): ([ResultColumn]?, FormatCodes)
         switch target {
         case .statement(let name):
             let query = try preparedQuery(named: name)
             if query.columns != nil, transaction.block == .failed { throw Self.inFailedTransaction }
             output.parameterDescription(query.parameterTypes)
-            (columns, formats) = (query.columns, .text)
-        case .portal(let name):
-            let portal = try portal(named: name)
-            (columns, formats) = (portal.columns, portal.formats)
+            if let columns = query.columns { output.rowDescription(columns, formats: .text) } else { output.send(.noData) }
+        case .portal(let name): try portal(named: name).describe(to: &output)
         }
-        if let columns { output.rowDescription(columns, formats: formats) } else { output.send(.noData) }
     }
 
     private func execute(_ portal: Portal, rowLimit: Int?) throws {
@@ -230,10 +226,10 @@ extension PostgresSession {
     /// Accounts for a portal that keeps rows for later, and keeps the session from occupying many read connections.
     func retainRows(of portal: Portal) throws {
         guard let rows = portal.outcome?.rows, !rows.isEncoded else { return }
-        let isCrowded = rows.isStreaming && portals.values.count { $0.outcome?.rows?.isStreaming == true } > PostgresLimits.streamingPortals
+        let isCrowded = rows.isStreaming && portals.all.count { $0.outcome?.rows?.isStreaming == true } > PostgresLimits.streamingPortals
         try rows.retain(in: shared.memory, readsAhead: isCrowded)
         guard !isCrowded || !rows.isStreaming else {
-            portals = portals.filter { $0.value !== portal }
+            portals.keep { $0 !== portal }
             throw PostgresError(
                 "54000",
                 "a session may have \(PostgresLimits.streamingPortals) open cursors with more than \(PostgresLimits.portalBytes >> 20) MiB "

@@ -47,7 +47,7 @@ extension PostgresSession {
 
     private func commit() throws {
         do {
-            for portal in portals.values where portal.isHeld && portal.number > transaction.lastPortal && transaction.handle != nil {
+            for portal in transaction.handle == nil ? [] : portals.all where portal.isHeld && portal.number > transaction.lastPortal {
                 try portal.outcome?.rows?.retain(
                     in: shared.memory, readsAhead: !transaction.holdsWriter || transaction.earlierSnapshot != nil)
             }
@@ -70,11 +70,7 @@ extension PostgresSession {
     /// Rolls back whatever the store has not committed, and applies or drops the transaction's effects on the session.
     func endTransaction(isCommitted: Bool) {
         guard transaction.block != .none else { return }
-        if portals.count == 1, portals[""] != nil {
-            portals[""] = nil
-        } else if !portals.isEmpty {
-            portals = portals.filter { $0.value.isHeld && (isCommitted || $0.value.number <= transaction.lastPortal) }
-        }
+        portals.keep { $0.isHeld && (isCommitted || $0.number <= transaction.lastPortal) }
         releaseHandle()
         if var original = transaction.originalVariables {
             if isCommitted {
@@ -197,7 +193,7 @@ extension PostgresSession {
         transaction.savepoints.removeSubrange((index + 1)...)
         releaseLocks(after: savepoint.lockCount)
         sequences.discardChanges(after: savepoint.sequenceChangeCount)
-        portals = portals.filter { $0.value.number <= savepoint.lastPortal }
+        portals.keep { $0.number <= savepoint.lastPortal }
         if transaction.originalVariables != nil { replaceVariables(with: savepoint.variables) }
         for case .notify(let message) in transaction.effects[savepoint.effectCount...] { transaction.notified.remove(message) }
         transaction.effects.removeSubrange(savepoint.effectCount...)

@@ -32,7 +32,7 @@ final class PostgresSession: @unchecked Sendable {
     var transaction = TransactionState()
     var requestEnd = RequestEnd.later
     var prepared: [Bytewise<String>: DescribedQuery] = [:]
-    var portals: [Bytewise<String>: Portal] = [:]
+    var portals = PortalTable()
     var portalCount = 0
     /// The channels that the session listens on. The value is set for those that are tables.
     var channels: BytewiseDictionary<TableListener?> = [:]
@@ -101,7 +101,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Handles one message, or waits for one. Returns false when the client has disconnected.
     private func step() throws -> Bool {
-        if let reason = control.termination { throw reason }
+        try control.checkTermination()
         switch connection.requests.next() {
         case .needsInput: try waitForRequest()
         case .fatal(let error): throw error
@@ -128,7 +128,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Reports the failure of a request. Throws if the session must end instead.
     private func fail(_ thrown: any Error) throws {
-        if let reason = control.termination { throw reason }
+        try control.checkTermination()
         let error = describe(thrown)
         if error.code == PostgresError.shuttingDown.code { throw PostgresError.shuttingDown }
         shared.statistics.count(error: error.code)
@@ -173,7 +173,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Drops everything that outlives transactions, except for the settings.
     func releaseSessionState() {
-        (portals, prepared) = ([:], [:])
+        (portals, prepared) = (PortalTable(), [:])
         stopListening(on: nil)
         shared.locks.releaseAll(of: control.key.process)
         sequences.reset()

@@ -19,6 +19,9 @@ final class SessionConnection {
     /// The lease that pays for the time spent waiting for the socket.
     var lease: (any SQLTransaction)?
     let control: SessionControl
+    /// Names the client in health problems and in the log.
+    private(set) lazy var clientName =
+        "PostgreSQL session \(control.key.process)" + (Sockets.peerAddress(of: control.socket.descriptor).map { " from \($0)" } ?? "")
     private let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: PostgresLimits.socketBytes, alignment: 1)
     private let canBlock: Bool
     private let inputCharge: SessionCharge
@@ -45,7 +48,7 @@ final class SessionConnection {
             guard let count = control.socket.send(output.bytes[sent...]) else { throw end(.disconnected) }
             sent += count
             guard count == 0 else { continue }
-            if let reason = control.termination { throw reason }
+            try control.checkTermination()
             _ = wait(for: POLLOUT, until: nil)
         }
     }
@@ -65,7 +68,7 @@ final class SessionConnection {
             return count > 0 ? .received : .signalled
         }
         while true {
-            if let reason = control.termination { throw reason }
+            try control.checkTermination()
             // TLS may hold decrypted bytes that the socket does not show.
             if control.socket.tls != nil, try receiveAvailable() { return .received }
             let wakeup = wait(for: POLLIN, until: deadline)

@@ -22,8 +22,8 @@ final class SessionControl: Sendable {
     private struct State: Sendable {
         /// When the running statement began; nil between statements.
         var busySince: Instant?
-        var interruption: PostgresError?
-        var termination: PostgresError?
+        var interruption: Reason?
+        var termination: Reason?
         /// Stops the work that the statement is waiting for.
         var stop: Stop?
         var deadline: Instant?
@@ -34,6 +34,13 @@ final class SessionControl: Sendable {
         var resumes: [Stop] = []
         /// The session is blocked in `recv`, where it does not hear the bell. Its socket stays open meanwhile.
         var isReceiving = false
+    }
+
+    /// An error has over 200 bytes, which every test for nil would copy.
+    private final class Reason: Sendable {
+        let error: PostgresError
+
+        init(_ error: PostgresError) { self.error = error }
     }
 
     private struct Stop: Sendable {
@@ -95,12 +102,14 @@ final class SessionControl: Sendable {
     }
 
     var interruption: PostgresError? {
-        isInterrupted.load(ordering: .relaxed) ? state.withLock { $0.termination ?? $0.interruption } : nil
+        isInterrupted.load(ordering: .relaxed) ? state.withLock { $0.termination ?? $0.interruption }?.error : nil
     }
 
-    var termination: PostgresError? { isInterrupted.load(ordering: .relaxed) ? state.withLock { $0.termination } : nil }
+    var termination: PostgresError? { isInterrupted.load(ordering: .relaxed) ? state.withLock { $0.termination }?.error : nil }
 
-    func checkInterruption() throws(PostgresError) { if let interruption { throw interruption } }
+    func checkInterruption() throws(PostgresError) { if isInterrupted.load(ordering: .relaxed), let interruption { throw interruption } }
+
+    func checkTermination() throws(PostgresError) { if isInterrupted.load(ordering: .relaxed), let termination { throw termination } }
 
     /// Blocks until the deadline, an interruption, or a call of `wake` after which `isDone` holds.
     func wait(until deadline: Instant, isDone: () -> Bool = { false }) {
@@ -115,7 +124,7 @@ final class SessionControl: Sendable {
             state.isReceiving = state.termination == nil
             return state.termination
         }
-        if let reason { throw reason }
+        if let reason { throw reason.error }
         defer { state.withLock { $0.isReceiving = false } }
         return socket.receive(into: buffer, blocks: true)
     }
@@ -141,10 +150,10 @@ final class SessionControl: Sendable {
     func wake() { state.withLockBroadcasting { _ in } }
 
     /// Fails the running statement, if there is one.
-    func cancel() { interrupt { if $0.busySince != nil, $0.interruption == nil { $0.interruption = .cancelled } } }
+    func cancel() { interrupt { if $0.busySince != nil, $0.interruption == nil { $0.interruption = Reason(.cancelled) } } }
 
     /// Ends the session with a fatal error.
-    func terminate(_ reason: PostgresError) { interrupt { $0.termination = $0.termination ?? reason } }
+    func terminate(_ reason: PostgresError) { interrupt { $0.termination = $0.termination ?? Reason(reason) } }
 
     /// Queues notifications. A session that cannot keep up is ended, because dropping one would go unnoticed.
     ///
@@ -187,7 +196,7 @@ final class SessionControl: Sendable {
         interrupt { state in
             guard state.timer == time else { return }
             if let deadline = state.deadline, deadline <= .now {
-                state.interruption = state.interruption ?? .timedOut
+                state.interruption = state.interruption ?? Reason(.timedOut)
             } else {
                 next = state.deadline
             }

@@ -4,6 +4,15 @@ import PatinaPostgresWire
 
 /// Converts values between their working forms and the client's formats and encoding. Nil stands for NULL.
 extension FunctionContext {
+    /// Like `decode(_:as:isBinary:isLatin1:)`, but reads a plain integer without allocating.
+    func decode(parameter field: ArraySlice<UInt8>?, as type: PostgresType, isBinary: Bool, isLatin1: Bool) throws -> Value {
+        if !isBinary, type.kind == .integer, let field, (1...18).contains(field.count), field.allSatisfy({ $0 &- 48 < 10 }) {
+            let number: Int64 = field.reduce(0) { $0 * 10 + Int64($1 - 48) }
+            if type.integerRange.contains(number) { return .integer(number) }
+        }
+        return try decode(field.map(Array.init), as: type, isBinary: isBinary, isLatin1: isLatin1)
+    }
+
     func decode(_ field: [UInt8]?, as type: PostgresType, isBinary: Bool, isLatin1: Bool) throws -> Value {
         guard var bytes = field else { return .null }
         if isLatin1, try !isBinary || isText(binary: type) { bytes = Latin1.decode(bytes) }

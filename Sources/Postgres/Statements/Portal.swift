@@ -34,6 +34,13 @@ final class Portal {
         (self.statement, self.plan, self.parameters, self.columns, self.formats) = (statement, plan, parameters, columns, formats)
     }
 
+    /// Writes RowDescription or NoData.
+    func describe(to output: inout BackendWriter) {
+        guard let columns else { return output.send(.noData) }
+        guard let outputs = plan?.outputs, !output.isLatin1 else { return output.rowDescription(columns, formats: formats) }
+        output.bytes += outputs.rowDescription(of: columns, formats)
+    }
+
     /// Returns the number of rows sent.
     func sendRows(limit: Int?, to connection: SessionConnection, _ context: FunctionContext) throws -> Int {
         guard let columns, let rows = outcome?.rows else { return 0 }

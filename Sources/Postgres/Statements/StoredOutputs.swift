@@ -9,6 +9,7 @@ final class StoredOutputs {
     private let types: [StoredType?]
     private let context: FunctionContext
     private var recent: (formats: FormatCodes, encoder: DataRowEncoder)?
+    private var described: (columns: [ResultColumn], formats: FormatCodes, message: [UInt8])?
 
     init(_ types: [StoredType?], _ context: FunctionContext) { (self.types, self.context) = (types, context) }
 
@@ -20,6 +21,15 @@ final class StoredOutputs {
         let encoder = DataRowEncoder(fields, context)
         recent = (formats, encoder)
         return encoder
+    }
+
+    /// The message in UTF-8. Most drivers ask for it with every execution.
+    func rowDescription(of columns: [ResultColumn], _ formats: FormatCodes) -> [UInt8] {
+        if let described, described.formats == formats, described.columns == columns { return described.message }
+        var writer = BackendWriter()
+        writer.rowDescription(columns, formats: formats)
+        described = (columns, formats, writer.bytes)
+        return writer.bytes
     }
 
     func workingForms(_ row: [Value]) throws -> [Value] {

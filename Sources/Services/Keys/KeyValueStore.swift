@@ -70,22 +70,40 @@ package final class KeyValueStore: Sendable {
 
     // MARK: Writing
 
-    /// Stores a value, or deletes the key if `cell` is nil.
-    package func write(_ cell: KeyValueCell?, to key: [UInt8]) async throws(KeyValueError) {
-        if cell != nil { try checkRoom(for: key) }
-        try await commit(KeyValueTable.write(cell, to: key, now: wallClock()))
+    package enum Write {
+        case put([UInt8], KeyValueCell)
+        case delete(KeyValueTopic)
     }
 
-    package func delete(prefix: [UInt8]) async throws(KeyValueError) {
-        try await commit([KeyValueTable.deletion(ofPrefix: prefix, now: wallClock())])
+    /// Submits a write straight from the event loop, which saves the thread switches of a task.
+    ///
+    /// - Parameters:
+    ///   - writer: the name under which the write is logged. The caller is already authorized.
+    ///   - answer: called once, on any thread: with nil when reads at this agent see the write.
+    package func submit(_ write: Write, as writer: String?, on loop: EventLoop, answer: @escaping @Sendable (KeyValueError?) -> Void) {
+        let statements: [Statement]
+        switch write {
+        case .put(let key, let cell):
+            do throws(KeyValueError) { try checkRoom(for: key) } catch { return answer(error) }
+            statements = KeyValueTable.write(cell, to: key, now: wallClock())
+        case .delete(.key(let key)): statements = KeyValueTable.write(nil, to: key, now: wallClock())
+        case .delete(.prefix(let prefix)): statements = [KeyValueTable.deletion(ofPrefix: prefix, now: wallClock())]
+        }
+        let pending = PendingKeyWrite(on: loop, timeout: Self.mirrorTimeout) { [self] outcome in
+            if outcome == .committed(isMirrored: false) { catchUpBeforeNextRead() }
+            if case .failed(let error) = outcome { answer(error) } else { answer(nil) }
+        }
+        let sql = node.sql(for: writer.map { .unrestricted(name: $0) } ?? .anonymous)
+        _ = sql.transact(statements, key: nil, timeout: Self.timeout) { result in
+            if case .failure(let error) = result { return pending.finish(.failed(KeyValueError("\(error)"))) }
+            pending.noteCommit()
+            // If the mirror is loading the table, reads wait for that by themselves.
+            sql.deliverCommits { pending.finish(.committed(isMirrored: $0)) }
+        }
     }
 
     func checkRoom(for key: [UInt8]) throws(KeyValueError) {
         guard mirror.hasRoom(for: key) else { throw KeyValueError("the key-value store is full: delete some keys") }
-    }
-
-    private func commit(_ statements: [Statement]) async throws(KeyValueError) {
-        do throws(StoreError) { _ = try await transact(statements) } catch { throw KeyValueError("\(error)") }
     }
 
     /// Returns when reads at this agent see the transaction. The caller is already authorized, so only its name is passed on.

@@ -34,8 +34,11 @@ package struct ServiceCaller: Sendable {
     ///
     /// - Parameter caller: nil for the shared token.
     package static func writing(for caller: ServiceCaller?, _ body: @Sendable () async throws -> Void) async throws {
-        try await $writer.withValue((caller?.bearer.rights ?? .everything).name) { try await body() }
+        try await $writer.withValue(name(of: caller)) { try await body() }
     }
+
+    /// - Parameter caller: nil for the shared token.
+    package static func name(of caller: ServiceCaller?) -> String { (caller?.bearer.rights ?? .everything).name }
 
     /// Starts tasks that outlive the current request, without letting them inherit the caller's name.
     static func leavingBehind<Result>(_ start: () -> Result) -> Result { $writer.withValue(nil, operation: start) }

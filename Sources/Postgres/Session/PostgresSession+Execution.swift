@@ -99,7 +99,7 @@ extension PostgresSession {
         _ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?, access: (any SessionSQLAccess)? = nil,
         encoder: DataRowEncoder? = nil
     ) -> ResultRows {
-        let sink = BatchSink(encoder)
+        let sink = spareSink.take(for: encoder)
         var cancel: @Sendable () -> Void = {}
         if let snapshot {
             cancel = snapshot.query(statement, timeout: nil, into: sink)
@@ -112,6 +112,7 @@ extension PostgresSession {
         }
         let batch = sink.take()
         let failure = sink.encodingFailure ?? batch.failure.map { cause(of: $0, binding: binding) }
+        if failure == nil, batch.resume == nil { spareSink.keep(sink) }
         guard let resume = batch.resume else { return ResultRows(batch.rows, messages: sink.messages, failure: failure) }
         let advance = { [unowned self, cancel] (resume: @Sendable () -> Void) -> (BatchSink.Batch, (any Error)?) in
             control.onInterruption(cancel)

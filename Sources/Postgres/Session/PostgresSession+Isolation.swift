@@ -61,7 +61,9 @@ extension PostgresSession {
 
     /// Makes this and all further queries see the same data.
     func isolate(_ plan: StatementPlan) throws {
-        if transaction.handle == nil { transaction.handle = try begin(.snapshot, TransactionStart(), running: [], waitingFor: "a snapshot") }
+        if transaction.handle == nil {
+            transaction.handle = try begin(.snapshot, TransactionStart(), running: [], waitingFor: "a snapshot")
+        }
         for name in plan.tables where transaction.readTables.count <= PostgresLimits.readNames { transaction.readTables.insert(name) }
     }
 

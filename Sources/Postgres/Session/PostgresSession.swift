@@ -34,6 +34,7 @@ final class PostgresSession: @unchecked Sendable {
     var prepared: [Bytewise<String>: DescribedQuery] = [:]
     var portals = PortalTable()
     var portalCount = 0
+    var spareSink = BatchSink.Spare()
     /// The channels that the session listens on. The value is set for those that are tables.
     var channels: BytewiseDictionary<TableListener?> = [:]
     /// While a statement runs on the writer, how much longer its functions may wait.

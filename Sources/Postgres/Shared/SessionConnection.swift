@@ -36,6 +36,7 @@ final class SessionConnection {
 
     /// Sends all output, and blocks while the client does not read.
     func flush() throws(PostgresError) {
+        guard !output.bytes.isEmpty else { return }
         var sent = 0
         defer {
             if output.bytes.capacity > 4 * PostgresLimits.socketBytes {

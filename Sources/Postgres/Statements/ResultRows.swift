@@ -5,7 +5,29 @@ import PatinaStore
 
 /// Receives a query's rows in batches. The query runs only while the session waits for the next batch, so the functions that it calls
 /// can use the session's state without locks.
-final class BatchSink: RowSink {
+///
+/// `Sendable` is unchecked because `encoder` and `messages` change only while nothing else refers to the sink.
+final class BatchSink: RowSink, @unchecked Sendable {
+    /// A session's sink of its last short result. A new one costs seven allocations.
+    struct Spare {
+        /// A larger buffer would have to be charged to the session.
+        private static let keptBytes = 4 << 10
+
+        private var sink: BatchSink?
+
+        mutating func take(for encoder: DataRowEncoder?) -> BatchSink {
+            guard let encoder, isKnownUniquelyReferenced(&sink), let sink = sink.take(), isKnownUniquelyReferenced(&sink.messages),
+                sink.messages?.count == 0
+            else { return BatchSink(encoder) }
+            sink.encoder = encoder
+            sink.state.withLock { $0 = State() }
+            return sink
+        }
+
+        /// - Parameter used: its query has succeeded within one batch.
+        mutating func keep(_ used: BatchSink) { if let messages = used.messages, messages.byteCount <= Self.keptBytes { sink = used } }
+    }
+
     private struct State: Sendable {
         var rows: [[Value]] = []
         var bytes = 0
@@ -27,9 +49,9 @@ final class BatchSink: RowSink {
     }
 
     private let state = Monitor(State())
-    private let encoder: DataRowEncoder?
+    @exclusivity(unchecked) private var encoder: DataRowEncoder?
     /// With an encoder, the rows go here instead of into the batches.
-    let messages: DataRows?
+    @exclusivity(unchecked) private(set) var messages: DataRows?
 
     init(_ encoder: DataRowEncoder?) { (self.encoder, messages) = (encoder, encoder.map { _ in DataRows() }) }
 

@@ -60,6 +60,12 @@ def start_consul(workspace: Workspace, program: str) -> list[int]:
     return [own["http"] for own in sorted(servers, key=lambda own: not address.endswith(f":{own['server']}"))]
 
 
+def put_keys(port: int) -> None:
+    with connect(port) as connection:
+        for number in range(KEYS):
+            check_equal(ask(connection, "PUT", f"kv/app/{number // 20}/{number}", "v" * 100).status, 200, "a put")
+
+
 def rate(port: int, path: str, seconds: int) -> float:
     with connect(port) as connection:
         check_equal(ask(connection, "GET", path).status, 200, path)
@@ -88,9 +94,8 @@ def compare(workspace: Workspace, program: str, seconds: int, moves: int) -> Ite
     """Yields a measurement, Patina's and Consul's results, their ratio, and the goal for the ratio."""
     systems = [start_patina(workspace), start_consul(workspace, program)]
     for ports in systems:
+        put_keys(ports[0])
         with connect(ports[0]) as connection:
-            for number in range(KEYS):
-                check_equal(ask(connection, "PUT", f"kv/app/{number // 20}/{number}", "v" * 100).status, 200, "a put")
             for number in range(3):
                 ask(connection, "PUT", "agent/service/register", json.dumps({"Name": "small", "ID": f"small-{number}", "Port": 80}))
     # Consul's agents register their first services only after a random delay.

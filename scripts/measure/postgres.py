@@ -14,13 +14,14 @@ import sys
 import time
 from collections.abc import Sequence
 
-from beside_consul import PAUSE, latency, start_consul, start_patina
+from beside_consul import PAUSE, latency, put_keys, start_consul, start_patina
 from common import arguments, cpu_seconds, machine
 from harness import Failure, Workspace, run
 from postgres_frames import Connection
 from postgres_random import reference_server
 from postgres_server import Server, session
 
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 ACCOUNTS = """
 CREATE TABLE accounts (id bigint PRIMARY KEY, balance bigint NOT NULL DEFAULT 0, filler text NOT NULL DEFAULT '');
 INSERT INTO accounts SELECT n, 0, repeat('x', 84) FROM generate_series(1, {rows}) AS n;
@@ -71,12 +72,19 @@ def address(port: int) -> str:
     return f"host=127.0.0.1 port={port} user=postgres dbname=postgres sslmode=disable"
 
 
+def verdict(value: float, aim: str) -> str:
+    """Compares the unrounded value with an aim such as `≤ 200 ms`."""
+    relation, bound, *_ = aim.split()
+    return "met" if {"≤": value <= float(bound), "≥": value >= float(bound)}[relation] else "**missed**"
+
+
 def print_row(label: str, pairs: Sequence[Sequence[float]], form: str, aim: str) -> None:
     """Each pair has Patina's and the other server's result in one round."""
     ours, theirs = (statistics.median(column) for column in zip(*pairs, strict=True))
     ratios = [pair[0] / pair[1] for pair in pairs]
     spread = f"{min(ratios):.2f} to {max(ratios):.2f}"
-    print(f"| {label} | {form.format(ours)} | {form.format(theirs)} | {ours / theirs:.2f} | {spread} | {aim} |", flush=True)
+    cells = [label, form.format(ours), form.format(theirs), f"{ours / theirs:.2f}", spread, aim, verdict(ours / theirs, aim)]
+    print(f"| {' | '.join(cells)} |", flush=True)
 
 
 def throughput(port: int, script: pathlib.Path, case: Case, seconds: int) -> float:
@@ -136,12 +144,23 @@ def compare_with_postgres(workspace: Workspace, cases: list[Case], rows: int, se
             print_row(label, pairs, "{:,.0f}/s" if case.connections else "{:,.3f} ms", case.aim)
 
 
+def find_consul(program: str) -> str:
+    """Returns the path of `program`. If that is empty, installs the version of the published results."""
+    if not program:
+        if subprocess.run([ROOT / "scripts/install-consul-programs.sh", "consul"], stdout=sys.stderr, check=False).returncode:
+            sys.exit("could not install Consul: pass --consul PATH, or leave `watch` out of --only")
+        program = str(ROOT / ".venv/programs/consul/bin/consul")
+    if not (path := shutil.which(program)):
+        sys.exit(f"--consul: there is no executable {program}")
+    return str(pathlib.Path(path).absolute())
+
+
 def compare_with_consul(workspace: Workspace, program: str, seconds: int, rounds: int) -> None:
     label, aim = "KV write to a watcher on another host, against Consul, p50", "≤ 0.7"
-    if not shutil.which(program):
-        print(f"| {label} | Not measured: there is no `{program}`. Pass `--consul PATH` | | | | {aim} |", flush=True)
-        return
     systems = [start_patina(workspace), start_consul(workspace, program)]
+    # The log files of a new server still grow with each write, which makes their syncs slower than in normal operation.
+    for ports in systems:
+        put_keys(ports[0])
     writes = max(1, round(seconds / PAUSE))
     pairs = []
     for first in range(0, rounds * writes, writes):
@@ -151,29 +170,32 @@ def compare_with_consul(workspace: Workspace, program: str, seconds: int, rounds
 
 
 def simulate_propagation(patina: str) -> None:
-    script = pathlib.Path(__file__).resolve().parents[1] / "scale" / "realistic.py"
-    worst = float(subprocess.check_output([sys.executable, str(script), "--patina", patina, "--worst"]))
-    print(f"| `realistic-propagation.toml`, simulated: last node, p99, worst of 10 seeds | {worst:.0f} ms | | | | ≤ 200 ms |")
+    script, aim = ROOT / "scripts/scale/realistic.py", "≤ 200 ms"
+    # Its progress lines would end up inside the table.
+    worst = float(run([sys.executable, script, "--patina", pathlib.Path(patina).resolve(), "--worst"], timeout=3600).stdout)
+    label = "Simulated propagation to the last node, p99, worst of 10 seeds"
+    print(f"| {label} | {worst:.0f} ms | | | | {aim} | {verdict(worst, aim)} |")
 
 
 def main() -> None:
     options = arguments(
         __doc__, only=(",".join(NAMES), "the measurements to run"), seconds=(3, "the duration of each run"),
         rounds=(3, "how often each server runs each case"), rows=(100_000, "the size of the tables"),
-        consul=("consul", "the Consul executable"))
+        consul=("", "the Consul executable; if empty, micromamba installs one"))
     chosen = options.only.split(",")
     if unknown := [name for name in chosen if name not in NAMES]:
         sys.exit(f"there is no measurement {unknown[0]!r}: choose from {', '.join(NAMES)}")
     if min(options.seconds, options.rounds, options.rows) < 1:
         sys.exit("--seconds, --rounds and --rows must be at least 1")
-    print(f"{machine()}\n\n| Measurement | Patina | PostgreSQL or Consul | Ratio | Ratios of single rounds | Aim |")
-    print("|---|---:|---:|---:|---:|---:|", flush=True)
+    consul = find_consul(options.consul) if "watch" in chosen else ""
+    print(f"{machine()}\n\n| Measurement | Patina | PostgreSQL or Consul | Ratio | Ratios of single rounds | Aim | Result |")
+    print("|---|---:|---:|---:|---:|---:|---|", flush=True)
     if cases := [case for case in CASES if case.name in chosen]:
         with contextlib.closing(Workspace(options.patina)) as workspace:
             compare_with_postgres(workspace, cases, options.rows, options.seconds, options.rounds)
     if "watch" in chosen:
         with contextlib.closing(Workspace(options.patina)) as workspace:
-            compare_with_consul(workspace, options.consul, options.seconds, options.rounds)
+            compare_with_consul(workspace, consul, options.seconds, options.rounds)
     if "propagation" in chosen:
         simulate_propagation(options.patina)
 

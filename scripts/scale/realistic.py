@@ -20,6 +20,7 @@ class Realistic:
     HEADING = "## Propagation under realistic conditions"
     NODES = 100
     SEEDS = 10
+    AIM_MS = 200
     ROWS = (
         ("The last of all nodes", "coverage"),
         ("The last ready node, from a ready writer", "coverage.ready"),
@@ -49,6 +50,16 @@ class Realistic:
         ranks = itertools.accumulate(counts[bound] for bound in bounds)
         return next((figure(bound / 1_000) for bound, rank in zip(bounds, ranks, strict=True) if 100 * rank >= percent * total), "none")
 
+    def _verdict(self) -> list[str]:
+        slow, slow_ready = (sum(p99 > self.AIM_MS for p99 in self.p99s(name)) for name in ("coverage", "coverage.ready"))
+        if not slow:
+            return paragraph(f"The last node's p99 meets the aim of {self.AIM_MS} ms in every seed.")
+        return paragraph(
+            f"**The last node's p99 misses the aim of {self.AIM_MS} ms in {slow} of the seeds**, and in {slow_ready} if only ready nodes "
+            "count. The tail comes mostly from packet loss just after a restart. One node that lags for half a second delays hundreds of "
+            "writes, which decides a seed's p99. With the same crashes and `--set link.0.loss=0%`, the worst seed's p99 is about 150 ms. "
+            "Warm connections (`--set node.transport.cold=false`) do not lower it.")
+
     def text(self) -> list[str]:
         results = self._results()
         rows = [
@@ -67,11 +78,11 @@ class Realistic:
                 "last node only if every node that was up at the time receives it before crashing. A node is up from the start of its "
                 "process, and ready once it has caught up with a peer."),
             *paragraph(
-                "Packet loss causes the tail: with the same crashes and `--set link.0.loss=0%`, the last node's p99 is about 145 ms. "
                 "[Datagram copies and early handshake retries](../docs/internals/broadcast.md#packet-loss) limit the cost of a loss. "
                 f"The table pools {len(results)} seeds, and `scripts/scale/realistic.py` regenerates it."),
             "```sh", str(self.runs[0]), "```", "",
             *table(["Time to reach", "Metric", "Samples", "Pooled p50 / p99 ms", "p99 of the best / worst seed, ms"], rows, words=(0, 1)),
+            *(self._verdict() if results else []),
             *(paragraph(f"A node receives {sum(payloads) / len(payloads):.2f} payloads per write.") if payloads else []),
             *(f"- `{run.settings[0]}`: {self.simulator.why_missing(run)}." for run in self.runs if run not in results), "",
         ]
@@ -81,7 +92,8 @@ class Realistic:
         return (
             f"| Under [realistic conditions](scale.md#propagation-under-realistic-conditions), a write reaches all of {self.NODES} nodes "
             f"in {figure(max(self.p99s('coverage')))} ms (p99). | Simulated, worst of {self.SEEDS} seeds, with 2% loss, a crash every "
-            "second and 1,000 writes a second. Packet loss sets this figure. It includes restarted nodes that are not ready yet. |")
+            "second and 1,000 writes a second. Packet loss just after restarts sets this figure. Among ready nodes, it is "
+            f"{figure(max(self.p99s('coverage.ready')))} ms, or {self._pooled('coverage.ready', 99)} ms with all seeds pooled. |")
 
     def failures(self) -> list[str]:
         return [f"{run}: {failure}" for run, result in self._results().items() for failure in result.failures]

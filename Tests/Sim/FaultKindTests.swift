@@ -102,6 +102,31 @@ enum FaultSamples {
         return try #require(report.metric(name))
     }
 
+    @Test("faults: a subscriber that was refused during read errors tries again")
+    func subscriberRetries() throws {
+        let scenario = try Scenario.parse(
+            """
+            format = 1
+            name = "unreadable"
+            about = "A client subscribes while its node cannot read."
+            run = { duration = "8s", warmup = "1s", drain = "2s" }
+            topology.nodes = 1
+            workload = [
+              { kind = "subscribe", table = "items", from = "2s" },
+              { kind = "upsert", rate = "20/s", to = "2s" },
+              { kind = "upsert", rate = "20/s", from = "5s" },
+            ]
+            fault = [
+              { kind = "client-away", select = "node:0", at = "1s", for = "2100ms" },
+              { kind = "disk-error", operation = "read", select = "node:0", at = "3s", for = "500ms" },
+            ]
+            check = [{ always = "events-match-query" }]
+            """, file: "unreadable.toml")
+        let report = Simulation(scenario: scenario, seed: 1).run()
+        #expect(report.checks.first { $0.name == "always events-match-query" }?.valid == true)
+        #expect(try #require(report.metric("subscription.count")) > 0)
+    }
+
     @Test("faults: what links do is counted")
     func links() throws {
         #expect(try metric("network.datagrams_lost", "kind = \"loss\"\nshare = \"30%\"") > 5)

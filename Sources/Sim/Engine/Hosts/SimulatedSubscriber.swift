@@ -17,7 +17,7 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     var slowBy = 0
     /// True while the subscriber applies backpressure, so that it may lack events.
     private(set) var isBehind = false
-    private(set) var refusal: String?
+    private(set) var refusal: SubscriptionRefusal?
     /// The acknowledgement times of writes that reached its node but not yet the client, and its last change ID before them.
     var awaited: [Instant] = []
     var lastTimedChange: UInt64 = 0
@@ -41,7 +41,12 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     func refuse(_ refusal: SubscriptionRefusal) {
         number = nil
         // Like real clients, start over if the subscription is unknown.
-        if case .unknown = refusal, id != nil { id = nil } else { self.refusal = refusal.description }
+        if case .unknown = refusal, id != nil { id = nil } else { self.refusal = refusal }
+    }
+
+    /// Forgets a refusal that a failing disk explains, so that the client tries again.
+    func retryAfterStorageFailure() {
+        if refusal?.code == .overloaded || refusal?.code == .storageFailed { refusal = nil }
     }
 
     func end(_ reason: SubscriptionEnd) {

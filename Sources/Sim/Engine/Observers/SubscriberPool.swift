@@ -54,6 +54,7 @@ final class SubscriberPool {
         timeline.trace.record(.subscriptions, host: host.index, at: clock.now)
         for client in host.clients {
             timeline.trace.record(number: client.result.lastChange)
+            if host.hasFailingDisk { client.retryAfterStorageFailure() }
             check(client, at: host, queries)
             if !queries.subscriptions.needsTurn { time(client) }
         }
@@ -105,7 +106,7 @@ final class SubscriberPool {
             referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(client.subscriber.query.sql): \(reason)")
         }
         if let fault = client.result.faults.first { return violated(fault) }
-        if let refusal = client.refusal { return violated(refusal) }
+        if let refusal = client.refusal { return violated(refusal.description) }
         guard client.number != nil, !client.isBehind, !queries.subscriptions.isRetrying else { return }
         do throws(StoreError) {
             let expected = try ReplayedResult.bag(of: client.subscriber.query, queries.reader)

@@ -37,6 +37,17 @@ def respond(connection: Connection, sql: str, is_extended: bool) -> list[Message
     return messages
 
 
+def test_integer_parameters(workspace: Workspace) -> None:
+    """Integers on both sides of the limits of the decoder's shortcut get the right value or error."""
+    connection, _ = session(Server(workspace, "ash").start().port)
+    for kind, text, wanted in [
+        ("int2", "32767", "(32767)"), ("int2", "32768", "ERROR:22003"), ("int4", "007", "(7)"), ("int4", "-1", "(-1)"),
+        ("int4", "1x", "ERROR:22P02"), ("int8", "9" * 18, f"({'9' * 18})"), ("int8", "9" * 19, "ERROR:22003"),
+    ]:
+        answer = converse(connection, f"> P : SELECT $1::{kind} | B :: {text} | E : | S")
+        check(wanted in answer, f"{text} as {kind}: {answer}")
+
+
 def test_shared_plans(workspace: Workspace) -> None:
     """Statements that share a plan get the responses of their own translations, also after the schema or the settings have changed."""
     port = Server(workspace, "ash", shared=True).start().port
@@ -58,6 +69,17 @@ def test_shared_plans(workspace: Workspace) -> None:
         check_equal("(1)" in converse(connection, select.format(hour)), hour == 9, "a literal in the new time zone")
     execute(port, "ALTER TABLE t RENAME at TO moment")
     expect(connection, select.format(10), "ERROR:42703 Ready:I")
+
+
+def test_current_time_in_literals(workspace: Workspace) -> None:
+    """A literal such as 'now' has the time of its own transaction, wherever it stands and however often its statement has run."""
+    connection, _ = session(Server(workspace, "ash", shared=True).start().port)
+    converse(connection, SETUP)
+    values = ["'now'", "coalesce(NULL, ' NOW'::timestamptz)", "'now'::timestamptz(6)", "('{now}'::timestamptz[])[1]", r"E'\tnow'"]
+    for value, key in itertools.product(values, (0, 3, 1, 2, 2)):
+        update = f"UPDATE t SET at = {value} WHERE id <> {key} RETURNING at = now()"
+        for sql in (update, f"> P :{update} | B :: | E : | S", f"SELECT {value} = now() FROM t WHERE id <> {key}"):
+            check("(t)" in (found := converse(connection, sql)), f"{sql}: {found}")
 
 
 def test_rows_and_other_spellings(workspace: Workspace) -> None:

@@ -250,3 +250,23 @@ def test_expressions_keep_their_meaning(workspace: Workspace) -> None:
         if f"({row}) [SELECT 1]" not in (found := converse(session.connection, f"SELECT id FROM t WHERE {condition}")):
             failures.append(f"{condition[:60]}: {found}")
     check(not failures, "\n".join(failures))
+
+
+def test_odd_values(workspace: Workspace) -> None:
+    """An index finds times that carry over into the next day, and does not make values readable that do not fit their type."""
+    agent = Server(workspace, "ash", pg='lease_timeout = "60s"', shared=True).start()
+    session, client = Session(agent.port), agent.client()
+    session.execute("CREATE TABLE t (id integer PRIMARY KEY, at timestamptz, s text); CREATE INDEX ON t (at)")
+    session.execute("CREATE INDEX ON t (length(s)); INSERT INTO t (id) VALUES (1)")
+    search = "SELECT id FROM t WHERE at >= '2024-03-01Z'"
+    check(uses_indexes(session, search), "the index serves")
+    for clock in ("24:00:00", "23:59:60", "23:59:59.9999999"):
+        client.execute(f"UPDATE t SET at = '2024-02-29 {clock}+00:00'")
+        check("(1) [SELECT 1]" in (found := converse(session.connection, search)), f"{clock}: {found}")
+    for column, value, condition in [
+        ("at", "'2024-02-30 00:00:00+00:00'", "at < '2025-01-01Z'"), ("at", "'2024-03-01 00:00:00+00:00' || char(0)", "at < '2025-01-01Z'"),
+        ("s", "'a' || char(0) || 'b'", "length(s) > 0"),
+    ]:
+        client.execute(f"UPDATE t SET {column} = {value}")
+        for sql in (f"SELECT {column} FROM t", f"SELECT {column} FROM t WHERE {condition}"):
+            check("ERROR:22000" in (found := converse(session.connection, sql)), f"{value}: {sql}: {found}")

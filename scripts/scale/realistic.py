@@ -56,9 +56,12 @@ class Realistic:
             return paragraph(f"The last node's p99 meets the aim of {self.AIM_MS} ms in every seed.")
         return paragraph(
             f"**The last node's p99 misses the aim of {self.AIM_MS} ms in {slow} of the seeds**, and in {slow_ready} if only ready nodes "
-            "count. The tail comes mostly from packet loss just after a restart. One node that lags for half a second delays hundreds of "
-            "writes, which decides a seed's p99. With the same crashes and `--set link.0.loss=0%`, the worst seed's p99 is about 150 ms. "
-            "Warm connections (`--set node.transport.cold=false`) do not lower it.")
+            "count. Most of the tail comes from the node that crashes before the first write: it restarts empty, so it [holds back "
+            "broadcasts](../Sources/Protocol/protocol-rules.md#catch-up-groups) during its first sync, to keep incomplete rows from "
+            "readers. That takes up to half a second if the randomly chosen peer is distant and a packet is lost; if every crash comes "
+            "half a second later (`--set fault.0.from=11500ms`), no node restarts empty and the p99 of seed 10 falls from 481 to 148 ms. "
+            "Ready nodes miss the aim when two of a region's three nodes are down, because a write that goes to both waits for an "
+            "acknowledgement timeout.")
 
     def text(self) -> list[str]:
         results = self._results()
@@ -92,7 +95,7 @@ class Realistic:
         return (
             f"| Under [realistic conditions](scale.md#propagation-under-realistic-conditions), a write reaches all of {self.NODES} nodes "
             f"in {figure(max(self.p99s('coverage')))} ms (p99). | Simulated, worst of {self.SEEDS} seeds, with 2% loss, a crash every "
-            "second and 1,000 writes a second. Packet loss just after restarts sets this figure. Among ready nodes, it is "
+            "second and 1,000 writes a second. The first sync of an empty node sets this figure. Among ready nodes, it is "
             f"{figure(max(self.p99s('coverage.ready')))} ms, or {self._pooled('coverage.ready', 99)} ms with all seeds pooled. |")
 
     def failures(self) -> list[str]:

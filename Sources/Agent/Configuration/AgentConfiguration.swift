@@ -3,6 +3,7 @@ import PatinaDNS
 import PatinaHost
 import PatinaIO
 import PatinaLogging
+import PatinaOTLP
 import PatinaProtocol
 import PatinaRuntime
 import PatinaServices
@@ -41,6 +42,8 @@ public struct AgentConfiguration: Sendable {
     /// Warnings, one sentence each: misspelled keys, Corrosion keys without effect, and listeners that require no token.
     public var warnings: [String] = []
     var metrics = MetricsConfiguration()
+    /// Nil if tracing is off.
+    var tracing: ExportSettings?
     var postgres = PostgresConfiguration()
     /// `[troubles]`
     var healthSettings = HealthSettings()
@@ -257,6 +260,9 @@ public struct AgentConfiguration: Sendable {
         public var dnsSettings = DNSSettings()
         /// This host's address and metadata in the catalog.
         var node = NodeDefinition()
+        /// Nil unless containers are registered.
+        var engine: EngineSocket?
+        var containers = ContainerSettings()
         /// The listeners create the service tables at the start, so that SQL can read them before the first service exists.
         var createsTables = true
 

@@ -28,8 +28,10 @@ public enum Settings {
         Section(name: "gossip.tls", settings: tls), Section(name: "perf", settings: performance + syncPauses),
         Section(name: "reaper", settings: reaper), Section(name: "admin", settings: admin),
         Section(name: "log", settings: log), Section(name: "template", isOptional: true, isList: true, settings: template),
+        Section(name: "containers", isOptional: true, settings: containers),
         Section(name: "consul", settings: ServiceSettings.node + consul),
         Section(name: "telemetry.prometheus", isOptional: true, settings: metrics),
+        Section(name: tracingSection, isOptional: true, settings: tracing),
         Section(name: "troubles", settings: health),
     ]
 
@@ -38,7 +40,7 @@ public enum Settings {
     /// The headings of the sections with changes that require a restart.
     static func sections(changedFrom running: AgentConfiguration, to new: AgentConfiguration) -> [String] {
         sections.filter { section in
-            let isComparedWhole = section.isList || section.name == "api.pg"
+            let isComparedWhole = section.isList || section.name == "api.pg" || section.name == tracingSection
             let paths = isComparedWhole ? [KnownKeys.parts(section.name)] : section.settings.filter { !$0.isReloaded }.map(\.path)
             return paths.contains { running.given[$0] != new.given[$0] }
         }.map(\.heading)

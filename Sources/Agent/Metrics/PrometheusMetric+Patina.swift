@@ -3,7 +3,7 @@ import PatinaProtocol
 
 /// Patina's own Prometheus metrics, as opposed to those that Corrosion also exports.
 extension PrometheusMetric {
-    static let ours = ofHost + ofStatus + ofData + ofResources + ofPostgres
+    static let ours = Array([ofHost, ofStatus, ofData, ofResources, ofPostgres, ofContainers, ofTracing].joined())
 
     private static let ofHost: [PrometheusMetric] = [
         PrometheusMetric("patina_build_info", by: ["version"], "always 1") { facts in
@@ -27,7 +27,7 @@ extension PrometheusMetric {
             count: { $0.missingVersions }),
         PrometheusMetric(
             "patina_quarantined", .gauge,
-            "versions, rows and templates that are [quarantined](quarantine.md) because they crashed the agent",
+            "versions, rows and templates that are [quarantined](../guides/quarantine.md) because they crashed the agent",
             count: { UInt64($0.status.quarantined) }),
         PrometheusMetric(
             "patina_refused_certificates_total", .counter, by: ["reason"],

@@ -30,6 +30,7 @@ extension PostgresSession {
         if let error = plan.planningError { throw error }
         if plan.writes || plan.locksRows || plan.changesSequences { try requireWritable(plan.command) }
         transaction.hasQueried = true
+        tracing?.willRun(plan)
         return try withCurrentPlan(plan) { plan in
             let statement = try plan.statement(parameters)
             if plan.writes || plan.changesSequences { try seedIdentities() }
@@ -99,7 +100,7 @@ extension PostgresSession {
         _ statement: Statement, binding: FunctionBinding?, in snapshot: (any SQLTransaction)?, access: (any SessionSQLAccess)? = nil,
         encoder: DataRowEncoder? = nil
     ) -> ResultRows {
-        let sink = BatchSink(encoder)
+        let sink = spareSink.take(for: encoder)
         var cancel: @Sendable () -> Void = {}
         if let snapshot {
             cancel = snapshot.query(statement, timeout: nil, into: sink)
@@ -112,6 +113,7 @@ extension PostgresSession {
         }
         let batch = sink.take()
         let failure = sink.encodingFailure ?? batch.failure.map { cause(of: $0, binding: binding) }
+        if failure == nil, batch.resume == nil { spareSink.keep(sink) }
         guard let resume = batch.resume else { return ResultRows(batch.rows, messages: sink.messages, failure: failure) }
         let advance = { [unowned self, cancel] (resume: @Sendable () -> Void) -> (BatchSink.Batch, (any Error)?) in
             control.onInterruption(cancel)
@@ -177,12 +179,11 @@ extension PostgresSession {
         shared.statistics.writes.add(1, ordering: .relaxed)
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
+            let sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql
             let conditions = WriteConditions(revision: revision, accept: accept)
             results = try waitForWriter(binding: binding) { sql.transact(statements, if: conditions, answer: $0) }.results
         } else {
-            try takeWriter()
-            guard schemaRevision == revision else { throw StoreError.outdatedPlan }
-            results = try runInLease(statements, binding: binding)
+            results = try writeInLease(statements, revision: revision, binding: binding)
         }
         for result in results {
             for notice in result.notices { send(notice: PostgresError("00000", notice)) }

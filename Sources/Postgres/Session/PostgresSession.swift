@@ -25,6 +25,7 @@ final class PostgresSession: @unchecked Sendable {
     let sql: any SessionSQLAccess
     let context = FunctionContext(clock: wallClockMicroseconds)
     let sequences: SessionSequences
+    let tracing: SessionTracing?
     var planner = SessionPlanner()
     /// The committed catalogue with the tables that the token may not know.
     var fullCatalog: (revision: UInt64, catalog: SchemaCatalog)?
@@ -32,8 +33,9 @@ final class PostgresSession: @unchecked Sendable {
     var transaction = TransactionState()
     var requestEnd = RequestEnd.later
     var prepared: [Bytewise<String>: DescribedQuery] = [:]
-    var portals: [Bytewise<String>: Portal] = [:]
+    var portals = PortalTable()
     var portalCount = 0
+    var spareSink = BatchSink.Spare()
     /// The channels that the session listens on. The value is set for those that are tables.
     var channels: BytewiseDictionary<TableListener?> = [:]
     /// While a statement runs on the writer, how much longer its functions may wait.
@@ -55,6 +57,7 @@ final class PostgresSession: @unchecked Sendable {
         connection = SessionConnection(control, memory: shared.memory)
         sql = shared.node.sessionSQL(for: control.principal)
         sequences = SessionSequences(shared.identities)
+        tracing = endpoint.tracer.map(SessionTracing.init)
         func flag(_ isOn: Bool) -> String { isOn ? "on" : "off" }
         let facts: [String: String] = [
             "session_authorization": control.request.user, "is_superuser": flag(control.principal.rights?.administers ?? true),
@@ -101,7 +104,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Handles one message, or waits for one. Returns false when the client has disconnected.
     private func step() throws -> Bool {
-        if let reason = control.termination { throw reason }
+        try control.checkTermination()
         switch connection.requests.next() {
         case .needsInput: try waitForRequest()
         case .fatal(let error): throw error
@@ -109,7 +112,7 @@ final class PostgresSession: @unchecked Sendable {
         case .message(.terminate): return false
         case .message(let message):
             idleSince = nil
-            do { try handle(message) } catch { try fail(error) }
+            do { if let tracing { try tracing.handle(message, in: self) } else { try handle(message) } } catch { try fail(error) }
         }
         return true
     }
@@ -128,7 +131,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Reports the failure of a request. Throws if the session must end instead.
     private func fail(_ thrown: any Error) throws {
-        if let reason = control.termination { throw reason }
+        try control.checkTermination()
         let error = describe(thrown)
         if error.code == PostgresError.shuttingDown.code { throw PostgresError.shuttingDown }
         shared.statistics.count(error: error.code)
@@ -173,7 +176,7 @@ final class PostgresSession: @unchecked Sendable {
 
     /// Drops everything that outlives transactions, except for the settings.
     func releaseSessionState() {
-        (portals, prepared) = ([:], [:])
+        (portals, prepared) = (PortalTable(), [:])
         stopListening(on: nil)
         shared.locks.releaseAll(of: control.key.process)
         sequences.reset()

@@ -23,6 +23,8 @@ final class Portal {
     var number = 0
     /// Nil until the statement has started.
     var outcome: StatementOutcome?
+    /// Set while tracing is on.
+    var origin: QueryOrigin?
     var cursor: ScrollingCursor?
     /// DECLARE ... WITH HOLD.
     var isHeld = false
@@ -32,6 +34,13 @@ final class Portal {
 
     init(_ statement: ClientStatement, plan: StatementPlan?, parameters: [Value], columns: [ResultColumn]?, formats: FormatCodes) {
         (self.statement, self.plan, self.parameters, self.columns, self.formats) = (statement, plan, parameters, columns, formats)
+    }
+
+    /// Writes RowDescription or NoData.
+    func describe(to output: inout BackendWriter) {
+        guard let columns else { return output.send(.noData) }
+        guard let outputs = plan?.outputs, !output.isLatin1 else { return output.rowDescription(columns, formats: formats) }
+        output.bytes += outputs.rowDescription(of: columns, formats)
     }
 
     /// Returns the number of rows sent.

@@ -103,7 +103,7 @@ import Testing
 
     @Test("containers: unsafe, invalid and oversized labels are refused in printable words")
     func refusals() throws {
-        let longest = "SERVICE_TAGS=" + String(repeating: "x", count: ContainerLabels.Limits.labelBytes - 12)
+        let longest = "SERVICE_TAGS=" + String(repeating: "x", count: ServiceLabels.Limits.labelBytes - 12)
         #expect(try services(response("SERVICE_NAME=web " + longest)).count == 1)
         let refused: [String] = [
             longest + "x", "SERVICE_CHECK_SCRIPT=true", "SERVICE_CHECK_CMD=true", "SERVICE_CHECK_HTTP=@example.com/",

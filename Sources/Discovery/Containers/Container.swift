@@ -24,7 +24,7 @@ struct Container: Sendable {
     let startedAt: String
     let stopSignal: Int64?
     let stopTimeout: Duration
-    let labels: ContainerLabels
+    let labels: ServiceLabels
     let exposedPorts: [ContainerPort]
     var network: ContainerNetwork
 
@@ -38,7 +38,7 @@ struct Container: Sendable {
         stopSignal = Self.signal(signal.isEmpty ? "TERM" : signal)
         let timeout = configuration["StopTimeout"]?.integer ?? Self.defaultStopTimeout
         stopTimeout = .seconds(timeout < 0 ? Self.stopTimeoutLimit : min(timeout, Self.stopTimeoutLimit))
-        labels = ContainerLabels(configuration)
+        labels = ServiceLabels(configuration)
         exposedPorts = configuration.entries(of: "ExposedPorts").compactMap { ContainerPort($0.key) }
         network = ContainerNetwork(document)
         self.state = Self.state(status, state, stopSignal: stopSignal)

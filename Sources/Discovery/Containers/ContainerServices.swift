@@ -20,7 +20,7 @@ struct ContainerServices {
     let host: String
     let settings: ContainerSettings
 
-    private var labels: ContainerLabels { container.labels }
+    private var labels: ServiceLabels { container.labels }
 
     /// The ID of the TTL check that mirrors the state of a service's container.
     static func stateCheck(of service: String) -> String { "container:\(service)" }
@@ -30,7 +30,7 @@ struct ContainerServices {
         guard labels.asksForRegistration(settings) else { return ([], nil) }
         if let fault = labels.fault { throw fault }
         func isUsable(_ port: ContainerPort) -> Bool { labels.byPort[port.number]?["ignore"] == nil }
-        let routedPorts = labels.traefik.compactMap(ContainerLabels.traefikPort)
+        let routedPorts = labels.traefik.compactMap(ServiceLabels.traefikPort)
         let named = labels.namedPorts.filter { port in !container.exposedPorts.contains { $0.number == port } }
         let all = container.network.endpoints(
             declared: container.exposedPorts + routedPorts + named.map { ContainerPort(number: $0) }, settings)
@@ -84,9 +84,9 @@ struct ContainerServices {
         let suffix = ":\(port)" + (endpoint.inner.isUDP ? ":udp" : "")
         var service = values["id"] ?? "\(host):\(container.name)\(suffix)"
         while others.contains(where: { $0.id == service }) { service += suffix }
-        let tags = ContainerLabels.tags(values["tags"] ?? "") + (endpoint.inner.isUDP ? ["udp"] : []) + traefikTags
+        let tags = ServiceLabels.tags(values["tags"] ?? "") + (endpoint.inner.isUDP ? ["udp"] : []) + traefikTags
         var meta: [JSONValue.Member] = []
-        for key in values.keys.sorted() where !ContainerLabels.serviceKeys.contains(key) && !key.hasPrefix("check_") {
+        for key in values.keys.sorted() where !ServiceLabels.serviceKeys.contains(key) && !key.hasPrefix("check_") {
             let entry = MetaEntry(key, values[key] ?? "")
             if let fault = entry.fault { throw ContainerError("\(Self.label(key)) is not valid metadata: \(fault)") }
             meta.append(.init(key, .string(entry.value)))
@@ -143,7 +143,7 @@ struct ContainerServices {
         var tags: [String] = []
         for label in labels.traefik {
             var value = label.value
-            if let port = ContainerLabels.traefikPort(label) {
+            if let port = ServiceLabels.traefikPort(label) {
                 guard let endpoint = all.first(where: { $0.inner == port && $0.address == own.address }) else { return nil }
                 value = "\(endpoint.port)"
             }

@@ -2,7 +2,7 @@ import PatinaCore
 import PatinaJSON
 
 /// The labels and environment variables that concern registration: registrator's `SERVICE_*`, Traefik's and Compose's.
-struct ContainerLabels: Sendable {
+struct ServiceLabels: Sendable {
     /// The labels are replicated to every host.
     enum Limits {
         static let labelBytes = 4_096

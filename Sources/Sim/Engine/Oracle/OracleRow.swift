@@ -113,10 +113,18 @@ struct OracleRule {
     private func remembered(_ events: ArraySlice<OracleEvent>) -> ArraySlice<OracleEvent> {
         guard let reach else { return events }
         let forgotten = events.filter { deletion in
-            deletion.length % 2 == 0 && events.contains { $0.length < deletion.length && $0.written > deletion.written + reach }
+            guard deletion.length % 2 == 0 else { return false }
+            let expiry = deletion.written + reach
+            return events.contains { $0.length < deletion.length && $0.written > expiry && !isUpdate($0) }
         }
         guard let last = forgotten.max(by: { $0.written < $1.written }) else { return events }
         return events.filter { $0.length > last.length || $0.written > last.written + reach }[...]
+    }
+
+    /// An update starts no new row, so it loses against a deletion however late it is (`Sources/Store/merge-rules.md`, "Tombstone GC").
+    private func isUpdate(_ event: OracleEvent) -> Bool {
+        guard event.sentinel == nil else { return false }
+        return event.length > 1 || event.cells.contains { $0.columnVersion != 1 }
     }
 
     private func beats(_ left: OracleRow.Cell, _ right: OracleRow.Cell) -> Bool {

@@ -349,6 +349,9 @@ CHECKS = {
         "reaper.check_orphaned_pks": effects.forgets_deletions,
         "`\"30\"` for a number, `\"yes\"` for true, 1.5 for 2, 5 for a text": effects.starts_as_corrosion,
         "telemetry.prometheus": scrapes.answers,
+        "telemetry.open-telemetry": command(
+            "config", "check", node=2, environment={"OTEL_EXPORTER_OTLP_ENDPOINT": "http://user@127.0.0.1"},
+            has="tracing is off: OTEL_EXPORTER_OTLP_ENDPOINT"),
         "consul.client": refuses("consul.client.address", '"nowhere"'),
         "admin.uds_path": admin("Ping", "Success", node=2),
         "admin.path": admin("Ping", "Success", node=3),

@@ -60,7 +60,7 @@ DIFFERENCES: Differences = {
     **says("401, the agent demands a token", "token-no-config", "token-exec-no-config"),
     **says("no agent answers on the admin socket DIR/admin.sock",
            "off-reload", "off-reload-dicts", "off-members", "off-actor", "off-log", "off-plumtree"),
-    **says("DIR/new/b.db.*unable to open", "backup-no-parent"),
+    **says("the folder DIR/new does not exist", "backup-no-parent"),
     **says("no database with an actor id to keep", "restore-no-database-self"),
     **says("DIR/none.db: there is no such file", "sample-no-database", "config-env-backup"),
     **says("schema: Is a directory", "template-folder"),

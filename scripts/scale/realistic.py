@@ -58,9 +58,9 @@ class Realistic:
             f"**The last node's p99 misses the aim of {self.AIM_MS} ms in {slow} of the seeds**, and in {slow_ready} if only ready nodes "
             "count. Most of the tail comes from the node that crashes before the first write: it restarts empty, so it [holds back "
             "broadcasts](../Sources/Protocol/protocol-rules.md#catch-up-groups) during its first sync, to keep incomplete rows from "
-            "readers. That takes up to half a second if the randomly chosen peer is distant and a packet is lost; if every crash comes "
+            "readers. That takes up to half a second if the randomly chosen peer is distant and a packet is lost. If every crash comes "
             "half a second later (`--set fault.0.from=11500ms`), no node restarts empty and the p99 of seed 10 falls from 481 to 148 ms. "
-            "Ready nodes miss the aim when two of a region's three nodes are down, because a write that goes to both waits for an "
+            "Ready nodes miss the aim when two of a region's three nodes are down, probably because writes to both wait for an "
             "acknowledgement timeout.")
 
     def text(self) -> list[str]:

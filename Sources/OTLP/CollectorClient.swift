@@ -16,15 +16,16 @@ struct CollectorClient: Sendable {
 
     /// Returns within the configured timeout.
     func send(_ message: [UInt8]) async -> ExportOutcome {
-        let outcome = OneShot<ExportOutcome>()
+        let (outcome, byHeaders) = (OneShot<ExportOutcome>(), OneShot<ExportOutcome>())
         let attempt = Task {
-            do { outcome.complete(try await exchange(message)) } catch { outcome.complete(.retry(reason: "\(error)")) }
+            do { outcome.complete(try await exchange(message, byHeaders)) } catch { outcome.complete(.retry(reason: "\(error)")) }
         }
         defer { attempt.cancel() }
-        return await outcome.wait(atMost: settings.timeout) ?? .retry(reason: HTTPClientError.timedOut.description)
+        return await outcome.wait(atMost: settings.timeout) ?? byHeaders.current ?? .retry(reason: HTTPClientError.timedOut.description)
     }
 
-    private func exchange(_ message: [UInt8]) async throws -> ExportOutcome {
+    /// - Parameter byHeaders: receives the outcome that applies if the body of the response does not arrive in time.
+    private func exchange(_ message: [UInt8], _ byHeaders: OneShot<ExportOutcome>) async throws -> ExportOutcome {
         switch settings.wireProtocol {
         case .grpc:
             let prefix: [UInt8] = [0] + withUnsafeBytes(of: UInt32(message.count).bigEndian) { Array($0) }
@@ -35,8 +36,9 @@ struct CollectorClient: Sendable {
             let request = request(settings.url.path, "application/x-protobuf", body: message)
             let response = try await client.send(request, to: endpoints(), timeout: settings.timeout)
             // The status decides, because sending an accepted batch again would duplicate its spans.
+            byHeaders.complete(ExportOutcome(http: response.head, body: []))
             let body = (try? await response.collect(limit: Self.responseBytes)) ?? []
-            return ExportOutcome(httpStatus: response.head.status, retryAfter: response.head.value(of: "retry-after"), body: body[...])
+            return ExportOutcome(http: response.head, body: body[...])
         }
     }
 

@@ -24,6 +24,17 @@ enum ExportOutcome: Hashable, Sendable {
         }
     }
 
+    init(http head: ClientResponseHead, body: ArraySlice<UInt8>) {
+        // A login page, or the user interface of a tracing service, can respond with 200 on every path.
+        if head.status == 200, head.value(of: "content-type")?.lowercased().hasPrefix("text/html") == true,
+            body.first(where: { $0 > 0x20 }) == UInt8(ascii: "<")
+        {
+            self = .answered(rejected: .max, reason: "the response is a web page; check the endpoint's port and path")
+        } else {
+            self.init(httpStatus: head.status, retryAfter: head.value(of: "retry-after"), body: body)
+        }
+    }
+
     init(grpc response: HTTP2Response) {
         switch response.value(of: "grpc-status").flatMap({ Int($0) }) {
         case nil where response.status < 300: self = .answered(rejected: .max, reason: "the response is not a gRPC response")

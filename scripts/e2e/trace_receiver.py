@@ -1,6 +1,7 @@
 """An OTLP receiver on the official message classes, for gRPC and HTTP. It prints its ports, and then each span as a line of JSON.
 
 The header `x-script` lists the responses to the first requests that have it: `retry`, `reject` or `partial`.
+Over HTTP, `page` responds with a web page, and `stall` accepts the request but never sends the body of its response.
 With a folder of certificates as its argument, it also serves gRPC with mutual TLS.
 """
 
@@ -55,9 +56,13 @@ class HTTPReceiver(http.server.BaseHTTPRequestHandler):
         request = ExportTraceServiceRequest.FromString(self.rfile.read(int(self.headers["content-length"])))
         step, response = receive(request, "http/protobuf", self.headers.get("x-script", ""))
         self.send_response_only({"retry": 503, "reject": 400}.get(step, 200))
-        self.send_header("content-length", str(response.ByteSize()))
+        body = b"<html></html>" if step == "page" else response.SerializeToString()
+        self.send_header("content-type", "text/html" if step == "page" else "application/x-protobuf")
+        self.send_header("content-length", str(1 if step == "stall" else len(body)))
         self.end_headers()
-        self.wfile.write(response.SerializeToString())
+        self.wfile.write(body)
+        if step == "stall":
+            self.rfile.read()
 
 
 def main() -> None:

@@ -132,6 +132,11 @@ def test_a_write_is_followed(workspace: Workspace) -> None:
         receiver.check_write(parent, "INSERT", others)
         check_equal(receiver.spans(parent=parent.id)[0]["patina.tables"], "rows", "the tables")
 
+    for line, tables in (("SELECT 1 FROM shared; SELECT 1 FROM rows", "rows,shared"), ("/* a /* -- */ */ (SELECT 1 FROM rows)", "rows")):
+        parent = Parent()
+        converse(connection, f"{line} {parent.comment}")
+        check_equal([(span["name"], span["patina.tables"]) for span in receiver.wait(parent=parent.id)], [("SELECT", tables)], line)
+
     for line, code in ((f"SELECT '{SECRET}'::int COMMENT", "22P02"), (f"> P : {SECRET} COMMENT | S", "42601")):
         parent = Parent()
         converse(connection, line.replace("COMMENT", parent.comment))
@@ -172,6 +177,22 @@ def test_collector_responses(workspace: Workspace) -> None:
         wait_until(lambda agent=agent: agent.metric("patina_spans_exported_total") == 1, TIMEOUT, "a span is exported")
         check_equal([span["parent"] for span in receiver.spans(protocol=protocol)], [first, second, third, third], "the requests")
         check_equal(agent.metric('patina_spans_dropped_total{reason="rejected"}'), 2, "the rejected spans")
+
+
+def test_misleading_responses(workspace: Workspace) -> None:
+    """A web page does not count as an export, and an accepted batch is not repeated if the body of the response stalls."""
+    receiver = Receiver(workspace)
+    agent = traced(
+        workspace, "ash", f"http://127.0.0.1:{receiver.ports['http/protobuf']}", EXPORTER_OTLP_PROTOCOL="http/protobuf",
+        BSP_MAX_EXPORT_BATCH_SIZE="1", EXPORTER_OTLP_TIMEOUT="3000", TRACES_SAMPLER="parentbased_always_off",
+        EXPORTER_OTLP_HEADERS="x-script=" + "page%20stall%20" * 100).start()
+
+    def has_both_outcomes() -> bool:
+        post(agent, "/v1/queries", "SELECT 1")
+        return "the response is a web page" in agent.log_text() and agent.metric("patina_spans_exported_total") > 0
+
+    # The script repeats, because on a busy machine an attempt can time out before its headers arrive.
+    wait_until(has_both_outcomes, TIMEOUT, "a page is reported, and a batch with a stalled response counts as exported", 0.5)
 
 
 def test_flush_over_mutual_tls(workspace: Workspace) -> None:

@@ -24,9 +24,21 @@ final class QueryOrigin {
             client = context.map { ($0, .coarseNow + TraceLimits.contextLifetime) }
         }
         firstWord = text.withUTF8 { bytes in
-            var rest = bytes.drop { $0 <= 0x20 }
-            // Generators such as sqlc name each query in a comment.
-            while rest.starts(with: "--".utf8) { rest = rest.drop { $0 != 0x0A }.drop { $0 <= 0x20 } }
+            var (rest, depth) = (bytes[...], 0)
+            // Tools such as sqlc and Hibernate name each query in a leading comment.
+            while let byte = rest.first {
+                if rest.starts(with: "/*".utf8) {
+                    (rest, depth) = (rest.dropFirst(2), depth + 1)
+                } else if depth > 0, rest.starts(with: "*/".utf8) {
+                    (rest, depth) = (rest.dropFirst(2), depth - 1)
+                } else if depth > 0 || byte <= 0x20 || byte == UInt8(ascii: "(") {
+                    rest = rest.dropFirst()
+                } else if rest.starts(with: "--".utf8) {
+                    rest = rest.drop { $0 != 0x0A }
+                } else {
+                    break
+                }
+            }
             return String(decoding: rest.prefix(Self.keywordBytes).prefix { ($0 | 0x20) &- UInt8(ascii: "a") < 26 }, as: UTF8.self)
         }
     }

@@ -8,6 +8,8 @@ final class SessionTracing {
     private let tracer: Tracer
     /// The span of the running request, if it is sampled.
     private(set) var span: ActiveSpan?
+    /// The tables of all statements that have run under `span`.
+    private var tables: Set<String> = []
 
     init(_ tracer: Tracer) { self.tracer = tracer }
 
@@ -33,8 +35,9 @@ final class SessionTracing {
 
     /// In SQLite's dialect, a plan's tables are only words of its text, which must not be exported.
     func willRun(_ plan: StatementPlan) {
-        guard let span, plan.bindCount != nil, !plan.tables.isEmpty else { return }
-        span.set("patina.tables", plan.tables.joined(separator: ","))
+        guard let span, plan.bindCount != nil, !tables.isSuperset(of: plan.tables) else { return }
+        tables.formUnion(plan.tables)
+        span.set("patina.tables", tables.sorted().joined(separator: ","))
     }
 
     private func record(_ origin: QueryOrigin?, in session: PostgresSession, _ body: () throws -> Void) throws {
@@ -46,7 +49,7 @@ final class SessionTracing {
                 if parent != nil || inherited == nil { session.transaction.traceParent = parent ?? span?.context ?? .unsampled }
                 if let span { session.transaction.lastSpan = span }
             }
-            span = nil
+            (span, tables) = (nil, [])
         }
         guard let span else { return try body() }
         span.set("db.system.name", "postgresql")

@@ -30,9 +30,7 @@ package actor ContainerWatcher {
     private let backend: any DiscoveryHost
     private let engine: (any ContainerEngine)?
     private let settings: ContainerSettings
-    /// The containers to read, the most urgent one last, and the same as a set.
-    private var queue: [String] = []
-    private var queued: Set<String> = []
+    private var queue = ContainerReadQueue()
     private var reading: Set<String> = []
     /// The containers that wait for a second read, and whether they have had a further event meanwhile.
     private var rereading: [String: Bool] = [:]
@@ -146,8 +144,7 @@ package actor ContainerWatcher {
     }
 
     private func readLater(_ due: Set<String>) {
-        queue.insert(contentsOf: due.subtracting(queued).sorted(), at: 0)
-        queued.formUnion(due)
+        queue.add(due, areUrgent: false)
         startReads()
     }
 
@@ -188,16 +185,13 @@ package actor ContainerWatcher {
     /// A hint that does not fit is dropped. The next listing makes up for it.
     private func readSoon(_ id: String) {
         guard queue.count < Limits.containers else { return }
-        if !queued.insert(id).inserted { queue.removeAll { $0 == id } }
-        queue.append(id)
+        queue.add([id], areUrgent: true)
         startReads()
     }
 
     /// The reads of one container never overlap, so an older state cannot replace a newer one.
     private func startReads() {
-        while let engine, !isStopped, reading.count < Limits.concurrentReads, let next = queue.lastIndex(where: { !reading.contains($0) }) {
-            let id = queue.remove(at: next)
-            queued.remove(id)
+        while let engine, !isStopped, reading.count < Limits.concurrentReads, let id = queue.next(except: reading) {
             guard !ignored.contains(id) else { continue }
             reading.insert(id)
             backend.start { await self.read(id, from: engine) }

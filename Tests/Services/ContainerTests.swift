@@ -64,12 +64,38 @@ import Testing
             response("SERVICE_NAME=web", ports: #""80/tcp": [{"HostIp": "\#(address)", "HostPort": "1"}]"#)
         }
         #expect(try places(bound("192.0.2.1")) == ["web 192.0.2.1:1"])
-        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost", "10.1.0.1", "fe80::1", "::"] {
+        for address in ["127.0.0.1", "127.8.0.1", "::1", "localhost", "10.1.0.1", "172.17.0.1", "10.88.0.1", "fe80::1", "::"] {
             #expect(throws: ContainerError.self) { try places(bound(address)) }
         }
         #expect(try places(response("SERVICE_NAME=web", mode: "routed")) == ["web 10.1.0.2:80"])
         #expect(try places(response("SERVICE_NAME=web", ports: "", mode: "host")) == ["web :80"])
         #expect(try places(response("SERVICE_81_NAME=web", ports: "", mode: "host")) == ["web :81"])
+    }
+
+    @Test("containers: a host with an IPv6 address registers only the ports that are published for IPv6")
+    func ipVersions() throws {
+        var settings = ContainerSettings()
+        settings.hostAddress = try #require(Address("[2001:db8::1]:1"))
+        let cases = [("0.0.0.0", "", 0), ("0.0.0.0", "fd00::2", 0), ("::", "", 1), ("", "", 0), ("", "fd00::2", 1), ("192.0.2.1", "", 1)]
+        for (bound, own, count) in cases {
+            let text = """
+                {"NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": "\(bound)", "HostPort": "1"}]},
+                "Networks": {"bridge": {"IPAddress": "10.1.0.2", "GlobalIPv6Address": "\(own)"}}}}
+                """
+            let network = ContainerNetwork(try JSONValue(json: Array(text.utf8)))
+            #expect(network.endpoints(declared: [], settings).count == count, "\(bound) \(own)")
+        }
+    }
+
+    @Test("containers: an event is read first, but endless events keep no container from being read")
+    func readOrder() {
+        var (queue, reads) = (ContainerReadQueue(), [String?]())
+        for _ in 0..<6 {
+            queue.add(["a", "b", "c", "stuck"], areUrgent: false)
+            queue.add(["noisy"], areUrgent: true)
+            reads.append(queue.next(except: ["stuck"]))
+        }
+        #expect(reads == ["noisy", "c", "noisy", "b", "noisy", "a"])
     }
 
     @Test("containers: labels override variables, and no variable becomes metadata")

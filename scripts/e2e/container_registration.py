@@ -72,6 +72,8 @@ def test_life_cycle(workspace: Workspace) -> None:
 
     docker.change("one", "died", Status="exited", ExitCode=137)
     host.expect({9001: False}, "after a crash")
+    refusal = Client(host.consul_port).request("PUT", "/v1/agent/check/deregister/container:hub:one:80")
+    check_equal((refusal.status, host.health()), (400, {9001: False}), "after an attempt to deregister the failing check")
     docker.containers["one"]["NetworkSettings"]["Ports"]["80/tcp"][0]["HostPort"] = "9002"
     docker.change("one", "start", Status="running", StartedAt="second")
     host.expect({9002: True}, "after a restart with another port")
@@ -134,6 +136,28 @@ def test_outages(workspace: Workspace) -> None:
     host.edit(f'socket = "{docker.url}"', "")
     host.start()
     host.expect({9005: True}, "without containers.socket")
+
+
+def test_unreachable_ports(workspace: Workspace) -> None:
+    """A container is not served after it has lost a shared network, or if its port lacks the IP version of the host's address."""
+    host = DockerHost(workspace)
+    docker = host.docker
+    docker.add("owner", 9001, {})
+    network = docker.containers["owner"]["NetworkSettings"]
+    network["SandboxKey"] = "first"
+    docker.run("sidecar", 0, WEB, f"container:{docker.containers['owner']['Id']}")
+    host.expect({9001: True}, "after the start")
+    check_equal(host.terminate(30)[0], 0, "the exit code")
+    network["SandboxKey"] = "second"
+    docker.add("ipv4", 9002, WEB)
+    docker.containers["ipv4"]["NetworkSettings"]["Ports"]["80/tcp"].pop()
+    host.configure("consul", 'node_address = "2001:db8::1"')
+    host.start()
+    host.expect_problems("ipv4: other hosts cannot reach its port: publish it for IPv6")
+    host.wait_for_read("sidecar", "health_status: healthy")
+    host.expect({9001: False}, "after the owner has got a new network")
+    docker.change("sidecar", "start", StartedAt="second")
+    host.expect({9001: True}, "after its own restart")
 
 
 def test_held_writer(workspace: Workspace) -> None:

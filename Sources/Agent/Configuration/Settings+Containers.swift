@@ -31,9 +31,12 @@ extension Settings {
 extension AgentConfiguration {
     func containerWatcher(for registry: ServiceRegistry) -> ContainerWatcher {
         var settings = services.containers
-        if let external = gossip.external, external.ipv4 == nil { settings.hostAddress = external }
+        var advertised = gossip.external ?? gossip.bind
+        if case .ip(let address) = ServiceAddress(services.node.address) { advertised = address }
+        let isIPv6 = advertised.ipv4 == nil && !advertised.isUnspecified
+        if isIPv6 { settings.hostAddress = advertised }
         // Behind NAT, the host may be unable to reach its own advertised address.
-        if !gossip.bind.isUnspecified { settings.hostAddress = gossip.bind }
+        if !gossip.bind.isUnspecified, (gossip.bind.ipv4 == nil) == isIPv6 { settings.hostAddress = gossip.bind }
         return ContainerWatcher(services.engine.map { EngineClient($0) }, registry: registry, settings: settings)
     }
 }

@@ -27,6 +27,8 @@ struct Container: Sendable {
     let labels: ServiceLabels
     let exposedPorts: [ContainerPort]
     var network: ContainerNetwork
+    /// The network namespace that it shares with another container.
+    var sharedNamespace: String?
 
     /// Parses the response of `GET /containers/ID/json`.
     init(_ document: JSONValue) throws(ContainerError) {
@@ -45,6 +47,15 @@ struct Container: Sendable {
     }
 
     var isUp: Bool { if case .up = state { true } else { false } }
+
+    /// A run stays in the namespace that it has joined. When the owner gets a new one, engines report that for both containers.
+    mutating func stay(in namespace: String) {
+        guard isUp else { return }
+        if let sharedNamespace, sharedNamespace != namespace {
+            state = .up(CheckResult(.critical, "The container whose network it shares has restarted: restart this one too"))
+        }
+        sharedNamespace = namespace
+    }
 
     /// The output of the engine's health check is left out, because it would be replicated and may contain secrets.
     private static func state(_ status: String, _ state: JSONValue, stopSignal: Int64?) -> State {

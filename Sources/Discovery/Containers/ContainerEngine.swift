@@ -35,7 +35,7 @@ extension ContainerEngine {
         guard var container = try await inspectAlone(id) else { return nil }
         guard container.isUp, let ownerID = container.network.owner else { return container }
         if let owner = try await inspectAlone(ownerID), owner.isUp {
-            container.network = owner.network
+            (container.network, container.sharedNamespace) = (owner.network, owner.network.namespace)
         } else {
             container.state = .crashed("The container whose network it shares is not running")
         }

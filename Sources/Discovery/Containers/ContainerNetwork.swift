@@ -27,15 +27,22 @@ struct ContainerNetwork: Sendable {
         let port: UInt16
     }
 
+    /// The host's addresses on the default bridges of Docker and Podman: 172.17.0.1 and 10.88.0.1.
+    private static let defaultGateways: [UInt32] = [0xAC11_0001, 0x0A58_0001]
+
+    /// Identifies the network namespace; nil if the engine does not report it.
+    let namespace: String?
     private let mode: String
     /// An address is nil if the port is published for both IP versions.
     private var bindings: [Endpoint] = []
     private var addresses: [String: Address] = [:]
     private var gateways: [Address] = []
+    private var hasIPv6 = false
 
     init(_ document: JSONValue) {
         mode = document["HostConfig"]?["NetworkMode"]?.string ?? ""
         let settings = document["NetworkSettings"] ?? .null
+        namespace = settings["SandboxKey"]?.string.flatMap { $0.isEmpty ? nil : $0 }
         for entry in settings.entries(of: "Ports") {
             for binding in entry.value.array ?? [] {
                 let address = Self.address(binding["HostIp"])
@@ -48,6 +55,7 @@ struct ContainerNetwork: Sendable {
         for entry in settings.entries(of: "Networks") {
             gateways += ["Gateway", "IPv6Gateway"].compactMap { Self.address(entry.value[$0]) }
             addresses[entry.key] = Self.address(entry.value["IPAddress"]) ?? Self.address(entry.value["GlobalIPv6Address"])
+            if Self.address(entry.value["GlobalIPv6Address"]) != nil { hasIPv6 = true }
         }
     }
 
@@ -68,9 +76,12 @@ struct ContainerNetwork: Sendable {
         // Docker lists a port once for each IP version, and may give the two different numbers.
         let isIPv6 = settings.hostAddress.ipv4 == nil
         let reachable = bindings.filter { binding in
-            guard let address = binding.address else { return true }
-            // Every host has the same address on its bridge.
-            return address.isUnspecified ? isIPv6 || address.ipv4 != nil : !gateways.contains(address)
+            // On a bridge, Podman forwards IPv6 only to a container that has such an address.
+            guard let address = binding.address else { return !isIPv6 || hasIPv6 || addresses.isEmpty }
+            if address.isUnspecified { return (address.ipv4 == nil) == isIPv6 }
+            // Every host has the same address on its bridge. The engine names only the bridges that this container is connected to.
+            let isDefaultGateway = Self.defaultGateways.contains { $0 == address.ipv4 && $0 != settings.hostAddress.ipv4 }
+            return !isDefaultGateway && !gateways.contains(address)
         }
         return Dictionary(grouping: reachable, by: \.inner).sorted { $0.key < $1.key }.map { _, all in
             let best = all.first { $0.address.map { ($0.ipv4 == nil) == isIPv6 } ?? true } ?? all[0]

@@ -56,6 +56,7 @@ actor ContainerReconciler {
     /// - Parameter container: nil if it does not exist.
     func update(_ id: String, to container: Container?) {
         entries[id, default: Entry()].container = container
+        if let namespace = registeredNamespace(of: id) { entries[id]?.container?.stay(in: namespace) }
         entries[id]?.readAt = registry.backend.now
         reconcile(id)
     }
@@ -119,6 +120,15 @@ actor ContainerReconciler {
     }
 
     private func owner(of service: String) -> String? { registry.assumeIsolated { $0.services[service]?.container?["ID"]?.string } }
+
+    /// The shared network namespace with which the container's current run was registered, possibly by an earlier process.
+    private func registeredNamespace(of id: String) -> String? {
+        guard let entry = entries[id], let service = entry.services.first,
+            let origin = goals[service]?.definition?.container ?? registry.assumeIsolated({ $0.services[service]?.container }),
+            origin["ID"]?.string == id, origin["StartedAt"]?.string == entry.container?.startedAt
+        else { return nil }
+        return origin["Namespace"]?.string
+    }
 
     private func report(_ id: String) {
         let entry = entries[id]

@@ -58,9 +58,10 @@ struct ContainerServices {
             )
         }
         guard services.isEmpty, labels.isExplicit, all.map(\.inner).allSatisfy(isUsable) else { return (services, nil) }
+        let version = settings.hostAddress.ipv4 == nil ? "IPv6 (with Podman, on a network that has IPv6)" : "IPv4"
         throw ContainerError(
-            "other hosts cannot reach its port: publish it, but not on loopback or the bridge. On the host's network, name it as in "
-                + "SERVICE_80_NAME")
+            "other hosts cannot reach its port: publish it for \(version), but not on loopback or the bridge. On the host's network, "
+                + "name it as in SERVICE_80_NAME")
     }
 
     private var defaultName: String {
@@ -98,9 +99,9 @@ struct ContainerServices {
             ("ID", .string(service)), ("Name", .string(name)), ("Address", .string(endpoint.address?.host ?? "")),
             ("Port", .integer(Int64(endpoint.port))), ("Tags", .array(tags.map { .string($0) })), ("Meta", .object(meta)),
             ("Checks", .array([state, try check(values, of: service, at: endpoint)])))
-        let origin = JSONValue.members(
-            ("ID", .string(id)), ("StartedAt", .string(container.startedAt)), ("DeregisterAfter", .string(values[Self.deregisterKey] ?? ""))
-        )
+        var fields = [("ID", id), ("StartedAt", container.startedAt), ("DeregisterAfter", values[Self.deregisterKey] ?? "")]
+        if let namespace = container.sharedNamespace { fields.append(("Namespace", namespace)) }
+        let origin = JSONValue.object(fields.map { .init($0, .string($1)) })
         do throws(RegistryError) { return try ServiceDefinition(document).owned(by: origin) } catch { throw ContainerError("\(error)") }
     }
 

@@ -256,6 +256,10 @@ public actor ServiceRegistry {
         await enter(service)
         defer { leave(service) }
         try known(id)
+        // Without its checks, the service of a crashed container would look healthy.
+        guard services[service]?.container == nil || checks[id]?.kind != .service else {
+            throw RegistryError("the check \(id) belongs to a container: remove the container, or change its labels")
+        }
         try await drop([id])
     }
 

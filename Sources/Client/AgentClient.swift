@@ -123,6 +123,11 @@ public struct AgentClient: Sendable {
         EventStream(client: self, cursor: SubscriptionCursor(Statement(sql, parameters)), restarts: restart)
     }
 
+    /// For checking an agent: starts over if the agent cannot resume, but throws `malformed` if it skips or repeats a change.
+    package func subscribeStrictly(to query: Statement) -> EventStream<SubscriptionEvent> {
+        EventStream(client: self, cursor: SubscriptionCursor(query, isStrict: true), restarts: true)
+    }
+
     /// Yields the complete result of a query, and again whenever it changes. It starts over automatically when it cannot resume.
     ///
     /// New rows are appended at the end, regardless of `ORDER BY`.

@@ -61,7 +61,7 @@ public struct LiveCommand: Sendable {
         let verdict = LiveEvaluator(evidence.forEvaluator).evaluate()
         let unusableReasons = evidence.relay.unusableReasons(isDelayErrorBounded ? delayErrorBound : nil, effects: verdict.unusableReasons)
         let outcome = Outcome(
-            report: verdict.report, unusableReasons: unusableReasons + evidence.rules.doubts, kept: keepsFiles ? evidence.files.root : nil,
+            report: verdict.report, unusableReasons: unusableReasons + evidence.doubts, kept: keepsFiles ? evidence.files.root : nil,
             isViolated: verdict.isViolated)
         if let output {
             try verdict.write(to: output, unusableReasons: outcome.unusableReasons)

@@ -14,7 +14,7 @@ enum Main {
         if ProgramArguments.all.contains("agent") { for number in [SIGHUP, SIGUSR1, SIGUSR2] { signal(number, SIG_IGN) } }
         // This unblocks signals, so pending ones are delivered here.
         InheritedState.reset()
-        Scheduling.prepareIfLiveAgent()
+        Scheduling.prepareIfLiveChild()
         // Any command may open a database whose schema calls them.
         StoredExpressions.provide()
         let isCorrosion = Dialect.current == .corrosion

@@ -12,8 +12,7 @@ import Testing
     private static let eventually = "eventually = \"empty\"\nafter = \"0s\"\nwithin = \"5s\""
     private static let always = "always = \"empty\""
 
-    /// Polls two agents once a second. The second one times out during `outage`.
-    private func poll(_ timing: String, outage: ClosedRange<Int>, violatedAt: Int? = nil) throws -> SQLCheckTracker {
+    private func makeTracker(_ timing: String) throws -> SQLCheckTracker {
         let scenario = try Scenario.parse(
             """
             format = 1
@@ -26,7 +25,12 @@ import Testing
             \(timing)
             query = "SELECT id FROM items"
             """, file: "rule.toml")
-        var tracker = SQLCheckTracker(scenario: scenario, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)))
+        return SQLCheckTracker(scenario: scenario, faults: FaultPlan(scenario: scenario, random: Random(seed: 1)))
+    }
+
+    /// Polls two agents once a second. The second one times out during `outage`.
+    private func poll(_ timing: String, outage: ClosedRange<Int>, violatedAt: Int? = nil) throws -> SQLCheckTracker {
+        var tracker = try makeTracker(timing)
         for second in 0...20 where !tracker.due(at: .zero + .seconds(second), isEnd: second == 20).isEmpty {
             var answer = QueryAnswer(columns: ["id"])
             tracker.record(outage.contains(second) ? .unresponsive("timed out") : .rows(answer), of: 1, to: 0)
@@ -51,6 +55,30 @@ import Testing
         #expect(violated.doubts.isEmpty && violated.violations.count == 1)
     }
 
+    @Test("rules: a failure lists the same rows once, in whatever order the nodes return them")
+    func rowOrder() throws {
+        for (other, groups) in [([2, 1, 1], [[0, 1]]), ([1, 2, 2], [[0], [1]])] {
+            var tracker = try makeTracker(Self.always)
+            for (node, ids) in [[1, 1, 2], other].enumerated() {
+                var answer = QueryAnswer(columns: ["id"])
+                for id in ids { answer.append([.integer(Int64(id))]) }
+                tracker.record(.rows(answer), of: node, to: 0)
+            }
+            tracker.evaluate(0, at: .zero)
+            #expect(tracker.violations.first?.answers?.groups.map(\.nodes) == groups)
+        }
+    }
+
+    @Test("live subscribers: starting over does not hide a skipped or repeated change", arguments: [5, 7] as [UInt64])
+    func changeIDs(next: UInt64) throws {
+        var cursor = SubscriptionCursor(Statement("SELECT n FROM items"), isStrict: true)
+        cursor.restart(because: "the agent was replaced")
+        for line in [ResponseLine.columns(["n"]), .end(change: 5)] { _ = try cursor.take(line, "") }
+        #expect(throws: AgentClientError.malformed(request: "", reason: "change \(next) came after change 5")) {
+            try cursor.take(.resultChange(.insert, row: 1, values: [.null], id: next), "")
+        }
+    }
+
     @Test("live subscribers: missing, repeated and impossible events are noticed")
     func events() throws {
         let row = ResultRow(columns: ["n"], values: [.integer(1)])
@@ -62,7 +90,8 @@ import Testing
         #expect(rows.difference(from: [row.values, row.values]) == nil)
         #expect(rows.difference(from: [row.values]) != nil)
         #expect(rows.difference(from: [row.values, [.integer(2)]]) != nil)
-        for event in [SubscriptionEvent.insert(id: 2, row), .update(id: 3, row), .delete(id: 3, row)] {
+        let other = ResultRow(columns: ["n"], values: [.integer(2)])
+        for event in [SubscriptionEvent.insert(id: 2, row), .update(id: 3, row), .delete(id: 3, row), .delete(id: 1, other)] {
             #expect(throws: LiveError.self) { try rows.take(event) }
         }
     }

@@ -1,12 +1,16 @@
 """Live runs with subscribers, a CA, and machines that are cloned, replaced or changed by another program."""
 
+import contextlib
 import json
+import os
+import pathlib
 import re
 from typing import Any
 
+from development import children, runs
 from live import WIDE, live, write
 from live_applications import CHECKS, failures
-from support import Workspace, check, check_equal, nightly, time_limit, timed
+from support import Workspace, check, check_equal, nightly, time_limit, timed, wait_until
 
 MARKS = [timed, time_limit(300)]
 WITH_CA = """
@@ -96,6 +100,53 @@ query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM __patina_members WHERE host = 
 """ + counts(joins=1, refused_joins=1) + CHECKS, seconds=27)
     check_failures(report)
     check("revoked" in report["stderr"], f"the refusal has another cause: {report['stderr']}")
+
+
+def test_children_are_contained(workspace: Workspace) -> None:
+    """Variables that configure the host's own agent do not reach a run's processes, and a pending join ends with a killed run."""
+    scenario = write(workspace, WITH_CA + """
+format = 1
+name = "contained"
+about = "A machine cannot join, because it is partitioned."
+run = { duration = "600s", warmup = "0s", drain = "1s" }
+fault = [
+  { kind = "create-join-token", uses = "one", by = "node:0", at = "0s" },
+  { kind = "partition", sides = [["node:1"], ["rest"]], at = "0s", for = "500s" },
+  { kind = "join", select = "node:1", every = "1s", for = "100s" },
+]
+""" + CHECKS)
+    database = workspace.directory / "host.db"
+    with open(workspace.directory / "live.txt", "wb") as log:
+        process = workspace.spawn(
+            [workspace.patina, "live", "run", scenario, "--nodes", "2", "--keep", "--out", workspace.directory / "k"],
+            stdout=log, stderr=log, env={**os.environ, "DB__PATH": str(database)})
+
+    def is_joining(pid: int) -> bool:
+        with contextlib.suppress(OSError):
+            return b"\0init\0join\0" in pathlib.Path(f"/proc/{pid}/cmdline").read_bytes()
+        return False
+
+    wait_until(lambda: database.exists() or any(map(is_joining, children(process))), 180, "a machine tries to join")
+    started = children(process)
+    process.kill()
+    process.wait(20)
+    check(not database.exists(), "an agent has opened the host's database")
+    wait_until(lambda: not any(map(runs, started)), 60, "all processes have ended")
+
+
+@nightly
+def test_overlapping_joins(workspace: Workspace) -> None:
+    """A run has no verdict if one machine's join blocks another's. The first waits for a token that the partition delays."""
+    report = report_of(workspace, WITH_CA + """
+fault = [
+  { kind = "partition", sides = [["node:1"], ["rest"]], at = "0s", for = "14s" },
+  { kind = "create-join-token", by = "node:0", at = "1s" },
+  { kind = "join", select = "node:1", at = "3s", for = "11s" },
+  { kind = "join", select = "node:2", at = "8s", for = "4s" },
+]
+""" + counts(joins=0), seconds=14, drain=0, expect=2)
+    check_failures(report)
+    check(any("node:2 ran out of time to join" in each for each in report["shortcomings"]), f"the reasons are {report['shortcomings']}")
 
 
 @nightly

@@ -16,6 +16,8 @@ public enum SubscriptionEvent: Hashable, Sendable {
 /// Tracks the position in a subscription, for resuming.
 struct SubscriptionCursor: StreamCursor {
     private let statement: Statement
+    /// If true, a skipped or repeated change is an error, which starting over would hide.
+    private let isStrict: Bool
     private var id: String?
     /// The last change that was delivered. Nil until the initial rows are complete.
     private var change: UInt64?
@@ -25,7 +27,7 @@ struct SubscriptionCursor: StreamCursor {
     /// The name of the request that produced the last line.
     private var place = ""
 
-    init(_ statement: Statement) { self.statement = statement }
+    init(_ statement: Statement, isStrict: Bool = false) { (self.statement, self.isStrict) = (statement, isStrict) }
 
     func next() throws(AgentClientError) -> StreamCall {
         let beginning = AgentRequest.post("/v1/subscriptions", body: try statement.json())
@@ -46,7 +48,10 @@ struct SubscriptionCursor: StreamCursor {
         case (.failure(let reason, _), _): throw .lost(request: place, reason: reason)
         case (.resultChange(let kind, let row, let values, let id), let columns?):
             guard let last = change else { break }
-            guard id == last + 1 else { throw .lost(request: place, reason: "change \(id) came after change \(last)") }
+            guard id == last + 1 else {
+                let reason = "change \(id) came after change \(last)"
+                throw isStrict ? .malformed(request: place, reason: reason) : .lost(request: place, reason: reason)
+            }
             change = id
             let result = ResultRow(columns: columns, values: values)
             switch kind {
@@ -67,7 +72,7 @@ struct SubscriptionCursor: StreamCursor {
     }
 
     mutating func restart(because reason: String) {
-        self = SubscriptionCursor(statement)
+        self = SubscriptionCursor(statement, isStrict: isStrict)
         self.reason = reason
     }
 }

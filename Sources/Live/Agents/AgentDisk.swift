@@ -11,9 +11,10 @@ struct AgentDisk: Sendable {
     /// The files that survive a power loss, which excludes the shared-memory file.
     private static let parts = DiskFault.File.allCases.map(\.suffix)
     private static let all = parts + ["-shm"]
+    private static let copyPrefix = "copy-"
     private static let lockWait = Duration.seconds(2)
 
-    private func copy(_ node: Int, _ mark: UInt64) -> String { "\(files.folder(node))/copy-\(mark)" }
+    private func copy(_ node: Int, _ mark: UInt64) -> String { "\(files.folder(node))/\(Self.copyPrefix)\(mark)" }
 
     /// Removes all files of a database.
     func wipe(_ node: Int) {
@@ -27,9 +28,12 @@ struct AgentDisk: Sendable {
         }
     }
 
-    /// Moves the files of a new machine into place.
+    /// Moves the files of a new machine into place. It has none of the old machine's backups.
     func replace(_ node: Int, by folder: String) throws {
         erase(node)
+        for name in try Files.list(files.folder(node)) where name.hasPrefix(Self.copyPrefix) {
+            AgentFiles.remove("\(files.folder(node))/\(name)")
+        }
         for name in try Files.list(folder) {
             let target = "\(files.folder(node))/\(name)"
             AgentFiles.remove(target)

@@ -29,13 +29,17 @@ struct AgentFiles: Sendable {
     /// - Parameters:
     ///   - directory: defaults to a new temporary directory.
     ///   - keeps: true if the recordings are kept, and so must be on disk.
-    /// - Throws: `LiveError` if a directory cannot be created.
+    /// - Throws: `LiveError` if a directory cannot be created, or if the agents' directory exists.
     init(nodes: Int, directory: String?, keeps: Bool) throws(LiveError) {
         self.nodes = nodes
         do throws(SystemError) {
             root = if let directory { directory + "/agents" } else { try Files.makeTemporaryDirectory(prefix: "patina-live-") }
         } catch {
             throw LiveError("cannot create a temporary directory: \(error.reason)")
+        }
+        // A run that fails removes this directory, so it must hold nothing else.
+        guard directory == nil || !Files.exists(root) else {
+            throw LiveError("\(root) already exists; remove it, or choose another folder with --out")
         }
         recordings =
             Files.isDirectory("/dev/shm") && !keeps

@@ -39,6 +39,8 @@ actor AgentFleet {
     private var expected: Set<Int32> = []
     private var heldDownBy: [Int]
     private var pausedBy: [Int]
+    /// As in a simulation, a paused machine starts its agent only when it resumes.
+    private var startsOnResume: Set<Int> = []
     /// For each agent, the stop durations of its active slowdown faults, and the task that applies them.
     private var slowedBy: [[Duration]]
     private var slowing: [Int: Task<Void, any Error>] = [:]
@@ -103,10 +105,14 @@ actor AgentFleet {
     /// Starts a process, unless one is running or a fault keeps the agent down.
     func start(_ node: Int) throws(LiveError) {
         guard !isEnding, heldDownBy[node] == 0, children[node]?.hasEnded ?? true else { return }
+        guard pausedBy[node] == 0 else {
+            startsOnResume.insert(node)
+            return
+        }
         let child: ChildProcess
         do {
             let arguments = arguments(node, process: processEvents.count { $0.node == node && $0.kind == .started } + 1)
-            child = try Self.spawn(executable, arguments, output: files.log(node)) { [weak self] ending in
+            child = try LiveChild.agent.spawn(executable, arguments, output: files.log(node)) { [weak self] ending in
                 let now = Monotonic.now
                 Task { await self?.ended(node, "\(ending)", at: now) }
             }
@@ -126,30 +132,6 @@ actor AgentFleet {
             try await Task.sleep(for: Timeouts.poll * 5)
         }
         provided.insert(node)
-    }
-
-    /// Starts an agent from a thread that lives as long as the agent. The agent receives SIGCONT when that thread exits (see `Scheduling`),
-    /// which must not happen during a pause.
-    private static func spawn(
-        _ executable: String, _ arguments: [String], output: String, ended: @escaping @Sendable (ChildProcess.Ending) -> Void
-    ) throws(ChildProcess.Failure) -> ChildProcess {
-        let started = Monitor<Result<ChildProcess, ChildProcess.Failure>?>(nil)
-        let hasEnded = Monitor(false)
-        startThread(named: "parent") {
-            do throws(ChildProcess.Failure) {
-                let environment = ["PATINA_LOG": "warning", Scheduling.agentVariable: "1"]
-                let child = try ChildProcess(executable: executable, arguments: arguments, environment: environment, output: output) {
-                    ended($0)
-                    hasEnded.withLockBroadcasting { $0 = true }
-                }
-                started.withLockBroadcasting { $0 = .success(child) }
-                hasEnded.wait { $0 ? () : nil }
-            } catch {
-                started.withLockBroadcasting { $0 = .failure(error) }
-            }
-        }
-        let result: Result<ChildProcess, ChildProcess.Failure> = started.wait { $0 }
-        return try result.get()
     }
 
     private func arguments(_ node: Int, process: Int) -> [String] {
@@ -214,8 +196,9 @@ actor AgentFleet {
         processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .paused))
     }
 
-    func resume(_ node: Int) {
+    func resume(_ node: Int) throws(LiveError) {
         pausedBy[node] -= 1
+        if startsOnResume.remove(node) != nil { return try start(node) }
         guard pausedBy[node] == 0, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGCONT)
         processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .resumed))

@@ -11,6 +11,8 @@ enum RecordedLog {
         let logs = paths.compactMap { path in (try? NodeReplay(file: path)).map { (path: path, start: $0.header.start) } }
             .sorted { $0.start < $1.start }
         guard !logs.isEmpty else { return [(paths.first ?? "\(folder)/no event log", nil)] }
-        return logs.indices.map { (logs[$0].path, logs.dropFirst($0 + 1).first?.start) }
+        // The evaluator reports these. They count as ended, so that the process's exit is attributed to its last readable log.
+        let unreadable = paths.filter { path in !logs.contains { $0.path == path } }
+        return unreadable.map { ($0, logs[0].start) } + logs.indices.map { (logs[$0].path, logs.dropFirst($0 + 1).first?.start) }
     }
 }

@@ -5,9 +5,6 @@ import PatinaProtocol
 /// Tunes the kernel scheduler for the agents of a live run and the `Relay` that forwards their traffic, so that they run on time on a busy
 /// machine. None of this needs privileges. If the kernel ignores a setting, the resulting delay is measured.
 package enum Scheduling {
-    /// In the environment of a process that is an agent of a live run.
-    static let agentVariable = "PATINA_LIVE_AGENT"
-
     /// Agents yield to the relay, because a real network does not wait for a CPU.
     private static let agentNiceness: Int32 = 5
     /// Since Linux 6.12, a waking thread runs before those with a longer time slice, without getting a larger share. The relay uses the
@@ -22,10 +19,16 @@ package enum Scheduling {
         ThreadID.current.ask(forSlice: relaySlice)
     }
 
-    /// Does nothing unless this process is an agent of a live run. For the main thread, before there are others: they inherit from it.
-    package static func prepareIfLiveAgent() {
-        guard getenv(agentVariable) != nil else { return }
-        unsetenv(agentVariable)
+    /// Does nothing unless this process is a child of a live run. For the main thread, before there are others: they inherit from it.
+    package static func prepareIfLiveChild() {
+        if getenv(LiveChild.command.variable) != nil {
+            // A command does not watch its input, which has already ended if the run was killed before this point.
+            control(.signalWhenParentEnds, Int(SIGKILL))
+            var input = pollfd(fd: STDIN_FILENO, events: 0, revents: 0)
+            if poll(&input, 1, 0) > 0 { raise(SIGKILL) }
+        }
+        guard getenv(LiveChild.agent.variable) != nil else { return }
+        unsetenv(LiveChild.agent.variable)
         let threads = __priority_which_t(PRIO_PROCESS.rawValue)
         setpriority(threads, 0, getpriority(threads, 0) + agentNiceness)
         ThreadID.current.ask(forSlice: agentSlice)

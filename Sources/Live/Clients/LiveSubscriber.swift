@@ -77,7 +77,7 @@ actor LiveSubscriber {
 
     /// Returns whether an event arrived.
     private func read() async throws -> Bool {
-        var events = stream.take() ?? client.subscribe(subscriber.query.sql, subscriber.query.parameters, restart: true).makeAsyncIterator()
+        var events = stream.take() ?? client.subscribeStrictly(to: subscriber.query).makeAsyncIterator()
         let event: SubscriptionEvent?
         do { event = try await events.next(within: Bounds.poll) } catch {
             // The agent may be down, or may not have the table yet.

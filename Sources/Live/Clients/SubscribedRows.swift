@@ -15,7 +15,9 @@ struct SubscribedRows {
         case .ready: isComplete = true
         case .row(let id, let row), .insert(let id, let row): try set(id, to: row.values, isNew: true)
         case .update(let id, let row): try set(id, to: row.values, isNew: false)
-        case .delete(let id, _): try set(id, to: nil, isNew: false)
+        case .delete(let id, let row):
+            if let last = rows[id], last != row.values { throw LiveError("row \(id) was deleted with values that it did not have") }
+            try set(id, to: nil, isNew: false)
         }
     }
 

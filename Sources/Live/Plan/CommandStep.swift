@@ -21,8 +21,7 @@ struct CommandStep: Sendable {
         case deployer(Int)
         case administrator
         case signers, rotation, tokens, subscribers
-        /// Machines join one at a time, because the relay cannot tell their requests apart.
-        case installer
+        case installer(Int)
     }
 
     let at: Instant
@@ -41,7 +40,7 @@ struct CommandStep: Sendable {
         case .trust(.addSigners, _), .trust(.removeSigners, _): .signers
         case .trust(.rotate, _): .rotation
         case .trust: .tokens
-        case .join: .installer
+        case .join(_, let node): .installer(node)
         case .subscribers: .subscribers
         }
     }

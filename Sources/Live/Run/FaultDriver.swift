@@ -45,7 +45,7 @@ struct FaultDriver: Sendable {
         case .revive(let nodes): for node in nodes { try await fleet.revive(node) }
         case .leave(let nodes): for node in nodes { await fleet.leave(node) }
         case .pause(let nodes): for node in nodes { await fleet.pause(node) }
-        case .resume(let nodes): for node in nodes { await fleet.resume(node) }
+        case .resume(let nodes): for node in nodes { try await fleet.resume(node) }
         case .wipe(let nodes):
             for node in nodes {
                 await fleet.kill(node)

@@ -21,6 +21,8 @@ struct LiveRun: Sendable {
         let trust: LiveEvidence.Trust
         let subscriptions: [LiveEvidence.Subscription]
         let rules: SQLCheckTracker
+        /// Why the run has no verdict, apart from its timing.
+        let doubts: [String]
         /// What the tables held at the end, by agent; nil for one that was not running.
         let tables: [TableDump?]
         /// What the verification of each database found after the agents had ended; nil where it was not made.
@@ -143,7 +145,7 @@ struct LiveRun: Sendable {
         return Evidence(
             plan: plan, files: files, zero: zero, relay: relayed, processEvents: await fleet.processEvents,
             incidents: await fleet.incidents, workload: workload.results, commands: commands.results, trust: await trust.results,
-            subscriptions: subscriptions, rules: rules.board, tables: tables,
+            subscriptions: subscriptions, rules: rules.board, doubts: await trust.doubts + rules.board.doubts, tables: tables,
             verification: verified(files, except: broken), faults: faults, busyShare: busy)
     }
 

@@ -17,9 +17,11 @@ extension RuleAnswers {
             let rows = answer.rows.prefix(Self.rowsMaximum).map { $0.map(shown) }
             return Table(columns: answer.columns, rows: rows, count: answer.rows.count, isCut: answer.isCut)
         }
-        // Group by the complete result, not only by the rows that are shown.
+        // Group by the complete result, not only by the rows that are shown. Their order depends on when a node received them.
         struct ReplyKey: Hashable {
-            var answer: QueryAnswer?
+            var columns: [String]?
+            var rowCounts: [[Value]: Int] = [:]
+            var isCut = false
             var failure: String?
         }
         var places: [ReplyKey: Int] = [:]
@@ -27,18 +29,22 @@ extension RuleAnswers {
         var answers: [(node: Int, answer: QueryAnswer)] = []
         for node in nodes {
             var key = ReplyKey()
+            var result: QueryAnswer?
             switch replies[node] {
-            case .rows(let answer): key.answer = answer
+            case .rows(let answer): result = answer
             case .failure(let reason), .unable(let reason), .mismatch(let reason), .unresponsive(let reason): key.failure = reason
             case .silence: break
             }
-            if let answer = key.answer { answers.append((node, answer)) }
+            if let result {
+                answers.append((node, result))
+                (key.columns, key.isCut) = (result.columns, result.isCut)
+                for row in result.rows { key.rowCounts[row, default: 0] += 1 }
+            }
             if let place = places[key] {
                 all[place].nodes.append(node)
             } else {
                 places[key] = all.count
-                all.append(
-                    Group(nodes: [node], reply: key.answer.map { .rows(table($0)) } ?? key.failure.map { .failure($0) } ?? .silence))
+                all.append(Group(nodes: [node], reply: result.map { .rows(table($0)) } ?? key.failure.map { .failure($0) } ?? .silence))
             }
         }
         all = all.filter(\.hasContent) + all.filter { !$0.hasContent }

@@ -26,7 +26,19 @@ final class TaskQueue: SerialExecutor, TaskExecutor, @unchecked Sendable {
         while !jobs.isEmpty {
             let batch = jobs
             jobs = []
-            for job in batch { job.runSynchronously(isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor()) }
+            for job in batch { runUntilItWaits(job) }
+        }
+    }
+
+    /// A task that enters or leaves an actor enqueues itself again. The optimiser removes some of these hops, so the order of tasks would
+    /// depend on the build if another task could run during one. As a result, `Task.yield` lets no other task run.
+    private func runUntilItWaits(_ job: UnownedJob) {
+        // `UnownedJob` is not `Equatable`. It holds the address of its task.
+        func address(of job: UnownedJob) -> UInt { unsafeBitCast(job, to: UInt.self) }
+        while true {
+            job.runSynchronously(isolatedTo: asUnownedSerialExecutor(), taskExecutor: asUnownedTaskExecutor())
+            guard let last = jobs.last, address(of: last) == address(of: job) else { return }
+            jobs.removeLast()
         }
     }
 }

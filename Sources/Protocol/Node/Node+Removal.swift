@@ -198,9 +198,10 @@ extension Node {
         let unreached = members.count > 1 ? [] : self.members.filter { $0.state == .down }.map(\.record) + membership.unheard
         for actor in writers {
             guard members.member(actor) == nil else {
-                let life = actor == configuration.actor ? configuration.attributes.life : membership.life(of: actor)
+                let isOwn = actor == configuration.actor
+                let life = isOwn ? configuration.attributes.life : membership.life(of: actor)
                 let found = removalState.lost.review(
-                    present: actor, floor: life?.floor ?? 0, offered: offered[actor] ?? IntervalSet(),
+                    present: actor, floor: life?.floor ?? 0, isOwn: isOwn, offered: offered[actor] ?? IntervalSet(),
                     canJudge: isStoring && notified.isCaughtUp, &sync.absent, ledger, now: now)
                 if !found.isEmpty { effects.append(notification: .removal(.versionsLost(actor, found))) }
                 continue

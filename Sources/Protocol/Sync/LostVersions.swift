@@ -36,18 +36,26 @@ struct LostVersions: Sendable {
     /// Like `review`, for a writer that is present. It has all that its current process wrote, but it may have returned from a backup
     /// without the versions that an earlier process left unfinished.
     ///
-    /// - Parameter floor: the current process uses the numbers above this one.
+    /// - Parameters:
+    ///   - floor: the current process uses the numbers above this one.
+    ///   - isOwn: the writer is this node. It also misses each of its versions that a peer once offered, such as those of a clone.
     mutating func review(
-        present actor: ActorID, floor: UInt64, offered: IntervalSet, canJudge: Bool, _ absent: inout AbsentVersions,
+        present actor: ActorID, floor: UInt64, isOwn: Bool, offered: IntervalSet, canJudge: Bool, _ absent: inout AbsentVersions,
         _ ledger: VersionLedger, now: Instant
     ) -> IntervalSet {
         stranded[actor] = nil
         let entry = ledger[actor] ?? LedgerEntry()
-        let unfinished = entry.unfinished.intersection(IntervalSet(0...floor)).subtracting(offered)
-        var lost = unfinished.intersection(absent.writtenOff[actor] ?? IntervalSet())
+        let writtenOff = absent.writtenOff[actor] ?? IntervalSet()
+        var suspects = entry.unfinished.intersection(IntervalSet(0...floor))
+        if isOwn {
+            suspects.insert(absent.missing(entry, of: actor))
+            suspects.insert(entry.lacking(writtenOff))
+        }
+        suspects.remove(offered)
+        var lost = suspects.intersection(writtenOff)
         var received: UInt64 = 0
         for (version, partial) in entry.partials where version <= floor { received &+= partial.received.count }
-        let found = watch(canJudge ? unfinished.subtracting(lost) : IntervalSet(), of: actor, progress: received, now: now)
+        let found = watch(canJudge ? suspects.subtracting(lost) : IntervalSet(), of: actor, progress: received, now: now)
         lost.insert(found)
         absent.writeOff(lost, of: actor)
         return found

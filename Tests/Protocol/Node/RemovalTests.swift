@@ -145,4 +145,34 @@ extension TestCluster {
         _ = review(at: 41, offered: version)
         #expect(absent.missing(ledger[actor] ?? LedgerEntry(), of: actor) == version)
     }
+
+    @Test("removal: a node writes off its own version when the only member that has it is gone, and fetches it if that member returns")
+    func ownVersion() {
+        let cluster = TestCluster.joined(3)
+        let (writer, holder) = (cluster.members[0], cluster.members[2])
+        let backup = writer.store
+        cluster.partition([1])
+        let version = cluster.transact(0)
+        cluster.run(for: .seconds(1))
+        cluster.crash(0)
+        cluster.crash(2)
+        writer.store = backup
+        writer.store.floor = 10
+        // The holder offers the version, but does not get to read it.
+        holder.storeLatency = .seconds(600)
+        for number in [0, 2] { cluster.restart(number) }
+        cluster.run(for: .seconds(5))
+        cluster.transact(0)
+        cluster.run(for: .seconds(20))
+        #expect(writer.node.lack.versions == 1 && writer.node.lostVersions.isEmpty)
+        cluster.crash(2)
+        cluster.heal()
+        cluster.run(for: .seconds(90))
+        #expect(writer.node.lack.versions == 0)
+        #expect(writer.node.lostVersions[Sample.actor(0)] == IntervalSet(version...version))
+        holder.storeLatency = .milliseconds(1)
+        cluster.restart(2)
+        cluster.run(for: .seconds(60))
+        #expect(writer.store.ledger.isComplete(Sample.actor(0), version) && writer.node.lostVersions.isEmpty)
+    }
 }

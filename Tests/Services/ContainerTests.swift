@@ -76,14 +76,21 @@ import Testing
     func ipVersions() throws {
         var settings = ContainerSettings()
         settings.hostAddress = try #require(Address("[2001:db8::1]:1"))
-        let cases = [("0.0.0.0", "", 0), ("0.0.0.0", "fd00::2", 0), ("::", "", 1), ("", "", 0), ("", "fd00::2", 1), ("192.0.2.1", "", 1)]
-        for (bound, own, count) in cases {
+        let docker = #""SandboxID": "a1", "SandboxKey": "/var/run/docker/netns/a1""#
+        let podman = #""SandboxID": "", "SandboxKey": "/run/netns/netns-a1""#
+        let rootless = #""SandboxID": "", "SandboxKey": "/run/user/1000/netns/netns-a1""#
+        let cases: [(String, String, String, Int)] = [
+            (docker, "0.0.0.0", "", 0), (docker, "0.0.0.0", "fd00::2", 0), (docker, "::", "", 1), (docker, "192.0.2.1", "", 1),
+            (podman, "", "", 0), (podman, "0.0.0.0", "", 0), (podman, "::", "", 0), (rootless, "", "", 1), (rootless, "0.0.0.0", "", 1),
+            (podman, "", "fd00::2", 1), (podman, "0.0.0.0", "fd00::2", 1), (podman, "::", "fd00::2", 1),
+        ]
+        for (engine, bound, own, count) in cases {
             let text = """
-                {"NetworkSettings": {"Ports": {"80/tcp": [{"HostIp": "\(bound)", "HostPort": "1"}]},
+                {"NetworkSettings": {\(engine), "Ports": {"80/tcp": [{"HostIp": "\(bound)", "HostPort": "1"}]},
                 "Networks": {"bridge": {"IPAddress": "10.1.0.2", "GlobalIPv6Address": "\(own)"}}}}
                 """
             let network = ContainerNetwork(try JSONValue(json: Array(text.utf8)))
-            #expect(network.endpoints(declared: [], settings).count == count, "\(bound) \(own)")
+            #expect(network.endpoints(declared: [], settings).count == count, "\(engine) \(bound) \(own)")
         }
     }
 

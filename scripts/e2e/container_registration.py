@@ -160,6 +160,17 @@ def test_unreachable_ports(workspace: Workspace) -> None:
     host.expect({9001: True}, "after its own restart")
 
 
+def test_own_address(workspace: Workspace) -> None:
+    """A port on the host's own address is registered, even if that is also the usual address of Podman's bridge."""
+    host = DockerHost(workspace)
+    host.kill()
+    host.docker.add("one", 9001, WEB)
+    host.docker.containers["one"]["NetworkSettings"]["Ports"]["80/tcp"] = [{"HostIp": "10.88.0.1", "HostPort": "9001"}]
+    host.configure("consul", 'node_address = "10.88.0.1"')
+    host.start()
+    host.expect({9001: True}, "after the start")
+
+
 def test_held_writer(workspace: Workspace) -> None:
     """A container that ends while the database is locked is no longer served, and the writes follow later."""
     host = DockerHost(workspace)

@@ -33,6 +33,7 @@ extension AgentConfiguration {
         var settings = services.containers
         var advertised = gossip.external ?? gossip.bind
         if case .ip(let address) = ServiceAddress(services.node.address) { advertised = address }
+        settings.ownAddresses = [advertised.ipv4, gossip.external?.ipv4, gossip.bind.ipv4].compactMap { $0 }
         let isIPv6 = advertised.ipv4 == nil && !advertised.isUnspecified
         if isIPv6 { settings.hostAddress = advertised }
         // Behind NAT, the host may be unable to reach its own advertised address.

@@ -32,6 +32,7 @@ struct ContainerNetwork: Sendable {
 
     /// Identifies the network namespace; nil if the engine does not report it.
     let namespace: String?
+    private let isPodman: Bool
     private let mode: String
     /// An address is nil if the port is published for both IP versions.
     private var bindings: [Endpoint] = []
@@ -43,6 +44,8 @@ struct ContainerNetwork: Sendable {
         mode = document["HostConfig"]?["NetworkMode"]?.string ?? ""
         let settings = document["NetworkSettings"] ?? .null
         namespace = settings["SandboxKey"]?.string.flatMap { $0.isEmpty ? nil : $0 }
+        // Only Docker gives a namespace an ID.
+        isPodman = namespace != nil && (settings["SandboxID"]?.string ?? "").isEmpty
         for entry in settings.entries(of: "Ports") {
             for binding in entry.value.array ?? [] {
                 let address = Self.address(binding["HostIp"])
@@ -65,6 +68,12 @@ struct ContainerNetwork: Sendable {
         return id != mode && Container.isIdentifier(id) ? id : nil
     }
 
+    /// On a bridge, rootful Podman forwards IPv6 only to a container that has such an address. Rootless Podman has a proxy instead.
+    private var podmanForwardsIPv6: Bool {
+        let isRootless = namespace?.hasPrefix("/run/netns/") == false
+        return hasIPv6 || addresses.isEmpty || isRootless
+    }
+
     /// One endpoint for each reachable port, in order.
     ///
     /// - Parameter declared: the ports that the container exposes, or that its labels name.
@@ -76,11 +85,11 @@ struct ContainerNetwork: Sendable {
         // Docker lists a port once for each IP version, and may give the two different numbers.
         let isIPv6 = settings.hostAddress.ipv4 == nil
         let reachable = bindings.filter { binding in
-            // On a bridge, Podman forwards IPv6 only to a container that has such an address.
-            guard let address = binding.address else { return !isIPv6 || hasIPv6 || addresses.isEmpty }
-            if address.isUnspecified { return (address.ipv4 == nil) == isIPv6 }
+            guard let address = binding.address else { return !isIPv6 || podmanForwardsIPv6 }
+            // Newer releases of Podman also report 0.0.0.0 for a port that is published for both IP versions.
+            if address.isUnspecified { return isPodman && isIPv6 ? podmanForwardsIPv6 : (address.ipv4 == nil) == isIPv6 }
             // Every host has the same address on its bridge. The engine names only the bridges that this container is connected to.
-            let isDefaultGateway = Self.defaultGateways.contains { $0 == address.ipv4 && $0 != settings.hostAddress.ipv4 }
+            let isDefaultGateway = Self.defaultGateways.contains { $0 == address.ipv4 && !settings.ownAddresses.contains($0) }
             return !isDefaultGateway && !gateways.contains(address)
         }
         return Dictionary(grouping: reachable, by: \.inner).sorted { $0.key < $1.key }.map { _, all in

@@ -10,6 +10,8 @@ package struct ContainerSettings: Hashable, Sendable {
     package var criticalAfter = Duration.seconds(30)
     /// Where this host probes its published ports. It has the IP version of the host's address in the catalog.
     package var hostAddress = Address(ipv4: 0x7F00_0001, port: 0)
+    /// The IPv4 addresses that the configuration gives this host. They do not count as those of a default bridge.
+    package var ownAddresses: [UInt32] = []
 
     package init() {}
 }

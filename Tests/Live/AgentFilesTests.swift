@@ -13,6 +13,7 @@ import Testing
         defer { AgentFiles.remove(folder) }
         _ = try AgentFiles(nodes: 1, directory: folder, keeps: true)
         #expect(throws: LiveError.self) { try AgentFiles(nodes: 1, directory: folder, keeps: true) }
+        #expect(throws: LiveError.self) { try AgentFiles(nodes: 1, directory: folder + "/new/..", keeps: true) }
     }
 
     @Test("live files: a new machine cannot restore a backup of the one that it replaced")

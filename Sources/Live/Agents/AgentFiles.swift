@@ -37,6 +37,8 @@ struct AgentFiles: Sendable {
         } catch {
             throw LiveError("cannot create a temporary directory: \(error.reason)")
         }
+        // A path such as `new/../old` resolves only once all of its directories exist.
+        if let directory { try Self.makeDirectory(directory) }
         // A run that fails removes this directory, so it must hold nothing else.
         guard directory == nil || !Files.exists(root) else {
             throw LiveError("\(root) already exists; remove it, or choose another folder with --out")

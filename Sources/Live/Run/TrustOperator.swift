@@ -134,9 +134,12 @@ actor TrustOperator {
         let child = try LiveChild.command.spawn(executable, arguments, environment: environment, output: log) { ending.complete($0) }
         let hasEnded = await ending.wait(atMost: limit) != nil
         child.kill()
-        guard await child.waitUntilEnded() != .exited(0) else { return }
+        let (outcome, name) = (await child.waitUntilEnded(), "`patina \(arguments.prefix(2).joined(separator: " "))`")
+        guard outcome != .exited(0) else { return }
+        // A refusal can be a valid outcome of a fault, but a crash cannot.
+        if hasEnded, case .killed = outcome { await fleet.note("\(name) \(outcome)") }
         try Task.checkCancellation()
         let reason = hasEnded ? "failed: \((try? Files.text(log))?.split(separator: "\n").last ?? "")" : "did not finish in time"
-        throw LiveError("`patina \(arguments.prefix(2).joined(separator: " "))` \(reason)")
+        throw LiveError("\(name) \(reason)")
     }
 }

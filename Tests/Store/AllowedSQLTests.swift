@@ -49,7 +49,9 @@ struct AllowedSQLTests {
 
     @Test("allowed SQL: each function of SQLite is allowed, or refused for a reason")
     func functions() throws {
-        let here = try list("SELECT DISTINCT name FROM pragma_function_list WHERE name <> '\(Connection.guardFunction)'")
+        // These are not SQLite's. The expression functions exist once any test in this process has provided them.
+        let own = [Connection.guardFunction, ExpressionFunctions.raising, ExpressionFunctions.total]
+        let here = try list("SELECT DISTINCT name FROM pragma_function_list").filter { !own.contains($0) }
         #expect(here.count > 100)
         for name in names(Self.functionsOfDebian12) + names(Self.functionsOfDebian13) + here {
             let isRefused = AllowedSQL.refusedFunctions[name] != nil

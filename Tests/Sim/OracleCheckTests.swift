@@ -74,3 +74,16 @@ import Testing
         #expect(detail.contains("nothing was compared"))
     }
 }
+
+@Suite struct OracleRuleTests {
+    @Test("oracle: after a tombstone has expired, an insert starts a new row, but an update does not", arguments: [1, 2] as [UInt64])
+    func lateWrite(columnVersion: UInt64) {
+        let name = OracleRowName(table: 0, key: [.integer(1)])
+        let deletion = OracleEvent(row: name, writer: 0, version: 1, length: 2, sentinel: 0, cells: [])
+        let cell = OracleEvent.Cell(column: 0, columnVersion: columnVersion, sequence: 0, value: .integer(7))
+        var write = OracleEvent(row: name, writer: 1, version: 1, length: 1, sentinel: nil, cells: [cell])
+        write.written = 101
+        let row = OracleRule(ranks: [0, 1], reach: 100).row(from: [deletion, write], columns: 1)
+        #expect(row.exists == (columnVersion == 1))
+    }
+}

@@ -202,7 +202,7 @@ extension Node {
                 let life = isOwn ? configuration.attributes.life : membership.life(of: actor)
                 let found = removalState.lost.review(
                     present: actor, floor: life?.floor ?? 0, isOwn: isOwn, offered: offered[actor] ?? IntervalSet(),
-                    canJudge: isStoring && notified.isCaughtUp, &sync.absent, ledger, now: now)
+                    canJudge: isStoring && notified.isCaughtUp && unreached.isEmpty, &sync.absent, ledger, now: now)
                 if !found.isEmpty { effects.append(notification: .removal(.versionsLost(actor, found))) }
                 continue
             }

@@ -166,6 +166,9 @@ extension TestCluster {
         cluster.run(for: .seconds(20))
         #expect(writer.node.lack.versions == 1 && writer.node.lostVersions.isEmpty)
         cluster.crash(2)
+        cluster.run(for: .seconds(60))
+        // While it is alone, it cannot know what the others have.
+        #expect(writer.node.lostVersions.isEmpty)
         cluster.heal()
         cluster.run(for: .seconds(90))
         #expect(writer.node.lack.versions == 0)

@@ -64,6 +64,9 @@ def test_life_cycle(workspace: Workspace) -> None:
     for health, passes in (("starting", False), ("healthy", True), ("unhealthy", False), ("healthy", True)):
         docker.change("one", f"health_status: {health}", Health={"Status": health})
         host.expect({9001: passes}, health)
+        # A result is served before it is stored.
+        stored = f"SELECT min(status = 'passing') = {int(passes)} FROM consul_checks"
+        wait_until(lambda stored=stored: host.client().scalar(stored), 30, f"{health} is stored")
     rows = "SELECT (SELECT max(updated_at) FROM consul_services) || (SELECT max(updated_at) FROM consul_checks)"
     written = host.client().scalar(rows)
     for action, signal in (("kill", "1"), ("pause", ""), ("die", ""), ("health_status: unhealthy", "")):

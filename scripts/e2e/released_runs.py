@@ -54,7 +54,8 @@ def shape(value: object, path: str = "") -> set[str]:
 
 
 def unpack(workspace: Workspace) -> pathlib.Path:
-    run(["tar", "-xf", ARCHIVE, "-C", workspace.directory])
+    with tarfile.open(ARCHIVE) as archive:
+        archive.extractall(workspace.directory)
     return workspace.directory
 
 

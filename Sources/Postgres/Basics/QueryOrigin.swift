@@ -13,7 +13,7 @@ final class QueryOrigin {
         """.split(separator: " "))
     private static let keywordBytes = 15
 
-    private let firstWord: String
+    private let text: String
     private var client: (context: SpanContext, expiry: Instant)?
 
     /// Removes the comment with the context from the text, so that the caches of plans recognize the query.
@@ -23,7 +23,13 @@ final class QueryOrigin {
             let context = SpanContext(traceparent: comment.traceparent, tracestate: QueryPairs.decoded(comment.tracestate[...]))
             client = context.map { ($0, .coarseNow + TraceLimits.contextLifetime) }
         }
-        firstWord = text.withUTF8 { bytes in
+        self.text = text
+    }
+
+    /// Only sampled requests pay for this.
+    private var firstWord: String {
+        var text = text
+        return text.withUTF8 { bytes in
             var (rest, depth) = (bytes[...], 0)
             // Tools such as sqlc and Hibernate name each query in a leading comment.
             while let byte = rest.first {

@@ -70,6 +70,17 @@ def test_files(workspace):
     check((out / "trace.json").stat().st_size < 20_000_000, "the trace is larger than its bounds allow")
 
 
+def test_own_scenario_is_kept(workspace):
+    """A run into the folder of a hand-written scenario.toml keeps a backup of that file, and none of a file that a run wrote."""
+    file = workspace.directory / "scenario.toml"
+    texts = [f"# Draft {number}\n" + (workspace.root / "scenarios/smoke/restart-three.toml").read_text() for number in (1, 2)]
+    for text in texts:
+        file.write_text(text)
+        sim(workspace, "run", file, "--out", workspace.directory)
+        sim(workspace, "run", file, "--set", "topology.nodes=4", "--out", workspace.directory)
+    check_equal([path.read_text() for path in sorted(workspace.directory.glob("scenario.toml.*.bak"))], texts, "backups")
+
+
 def test_swarm(workspace):
     """A swarm on two processes: shards make the whole, a failure stops it, and its line and its folder fail again."""
     whole = json.loads(sim(workspace, "swarm", SWARM, "--seeds", "12", "--jobs", "2", "--json").stdout)

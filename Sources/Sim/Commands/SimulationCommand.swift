@@ -51,7 +51,7 @@ public enum SimulationCommand {
         report.wallTime = .nanoseconds(monotonicNanoseconds() - started)
         if let directory {
             try write(report.json, to: "\(directory)/report.json")
-            try write(scenario.canonical, to: "\(directory)/scenario.toml")
+            try write(scenario, into: directory)
             try writeRecording(of: simulation, report: report, to: directory)
         }
         return report
@@ -111,6 +111,17 @@ public enum SimulationCommand {
             throw ScenarioError(file: directory, line: nil, message: "cannot create the directory: \(error.reason)")
         }
         try PathValidation.requireWritable(directory)
+    }
+
+    /// Writes the canonical `scenario.toml`. Users give their own files that name too, so one that is not canonical is kept as a backup.
+    static func write(_ scenario: Scenario, into directory: String) throws(ScenarioError) {
+        let (path, canonical) = ("\(directory)/scenario.toml", Array(scenario.canonical.utf8))
+        if let old = try? FileAccess.readBytes(path), old != canonical, old != (try? Array(Scenario.load(path: path).canonical.utf8)) {
+            var number = 1
+            while !FileAccess.isMissing("\(path).\(number).bak") { number += 1 }
+            try write(old, to: "\(path).\(number).bak")
+        }
+        try write(canonical, to: path)
     }
 
     static func write(_ text: String, to path: String) throws(ScenarioError) { try write(Array(text.utf8), to: path) }

@@ -20,7 +20,7 @@ package struct LiveVerdict {
     package func write(to directory: String, unusableReasons: [String] = []) throws(ScenarioError) {
         try SimulationCommand.prepare(directory)
         try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
-        try SimulationCommand.write(scenario.canonical, to: "\(directory)/scenario.toml")
+        try SimulationCommand.write(scenario, into: directory)
         try SimulationCommand.write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
         let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder, unusableReasons: unusableReasons)
         try SimulationCommand.write(page.html, to: "\(directory)/report.html")

@@ -140,7 +140,7 @@ public struct SwarmCommand: Sendable {
         var drawn = drawn
         drawn.seeds = .list([failure.seed])
         try SimulationCommand.prepare(folder)
-        try SimulationCommand.write(drawn.canonical, to: "\(folder)/scenario.toml")
+        try SimulationCommand.write(drawn, into: folder)
         // Repeating a run that crashed would crash this process too.
         guard isRecorded, failure.checks.allSatisfy({ $0.name != WorkerResult.deadProcess }) else { return }
         _ = try SimulationCommand.run(file: "\(folder)/scenario.toml", seed: failure.seed, mutant: mutant, out: folder, build: build)

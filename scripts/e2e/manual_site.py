@@ -52,8 +52,8 @@ def test_navigation_and_redirects(workspace: Workspace) -> None:
 
 
 def test_named_paths(workspace: Workspace) -> None:
-    """The site, which the packages ship, has every page and scenario that a message or a guide names."""
-    texts = [file.read_text() for pattern in ("Sources/**/*.swift", "docs/guides/*.md") for file in workspace.root.glob(pattern)]
+    """The site, which the packages ship, has every page and scenario that a message or a page names."""
+    texts = [file.read_text() for pattern in ("Sources/**/*.swift", "docs/**/*.md") for file in workspace.root.glob(pattern)]
     texts = [re.sub(r"(?m)^ *//.*", "", text) for text in texts]
     named = {path for text in texts for path in re.findall(r"(?:docs|Sources)/[\w/-]+\.md|scenarios/[\w/-]+\.toml", text)}
     check(named, "no path was found")
@@ -65,6 +65,15 @@ def test_guide_sizes(workspace: Workspace) -> None:
     sizes = {page.name: page.stat().st_size for page in workspace.root.glob("docs/guides/*.md")}
     check(sizes, "no guide was found")
     check_equal({name: size for name, size in sizes.items() if size > MAX_GUIDE_BYTES}, {}, f"guides over {MAX_GUIDE_BYTES} bytes")
+
+
+def test_listeners(workspace: Workspace) -> None:
+    """The security guide's table of interfaces has every section of the configuration that opens a port or a socket."""
+    sections = (workspace.root / "docs/reference/configuration.md").read_text().split("\n### ")[1:]
+    listeners = [section.partition("\n")[0] for section in sections if re.search(r"(?m)^\| `(addr|bind_addr|uds_path)`", section)]
+    check("`[api.pg]`" in listeners, f"the listeners are {listeners}")
+    table = (workspace.root / "docs/guides/security.md").read_text().partition("| Interface |")[2].partition("\n\n")[0]
+    check_equal([name for name in listeners if name not in table], [], "listeners that the guide omits")
 
 
 def test_conversion(workspace: Workspace) -> None:

@@ -72,6 +72,8 @@ def monitoring(dist: pathlib.Path, work: pathlib.Path) -> None:
     run(["tar", "-xzf", dist / "patina-monitoring.tar.gz", "-C", work])
     for folder in (work / "usr/share/patina/monitoring", work / "monitoring"):
         check_equal(sorted(file.name for file in folder.iterdir()), ["alerts.yml", "dashboard.json", "troubles.md"], f"files of {folder}")
+        linked = re.findall(r"\]\(/?([\w./-]+\.md)", (folder / "troubles.md").read_text())
+        check_equal([page for page in linked if not (work / page).is_file()], [], "pages that troubles.md links to and the package lacks")
 
 
 def clients(dist: pathlib.Path, work: pathlib.Path) -> None:

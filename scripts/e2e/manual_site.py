@@ -17,6 +17,8 @@ import content
 from conversion import Converter
 
 MAX_GUIDE_BYTES = 10_000
+# The aim is 450,000. Lower this limit whenever the manual shrinks.
+MAX_MANUAL_BYTES = 620_000
 
 
 def check_refused(action: Callable[[], object], path: str) -> None:
@@ -65,6 +67,12 @@ def test_guide_sizes(workspace: Workspace) -> None:
     sizes = {page.name: page.stat().st_size for page in workspace.root.glob("docs/guides/*.md")}
     check(sizes, "no guide was found")
     check_equal({name: size for name, size in sizes.items() if size > MAX_GUIDE_BYTES}, {}, f"guides over {MAX_GUIDE_BYTES} bytes")
+
+
+def test_manual_size(workspace: Workspace) -> None:
+    """The manual does not grow unnoticed: new text replaces text on which no reader acts."""
+    size = sum(page.stat().st_size for page in workspace.root.glob("docs/**/*.md"))
+    check(0 < size <= MAX_MANUAL_BYTES, f"the pages in docs have {size} bytes, and the limit is {MAX_MANUAL_BYTES}")
 
 
 def test_listeners(workspace: Workspace) -> None:

@@ -1,4 +1,4 @@
-"""The known differences between the port's answers and the recorded ones, by cause. docs/reference/postgres-catalog.md explains them."""
+"""The known differences between the port's answers and the recorded ones, by cause. results/postgres.md explains them."""
 
 import re
 

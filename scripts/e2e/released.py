@@ -15,7 +15,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from backup import piped
+from docker_stand_in import Docker
 from support import Agent, Client, Failure, Workspace, check, check_equal, free_ports, needs_root, run, time_limit, wait_until
+from support.releases import for_each_release
 
 SCHEMA = """CREATE TABLE services (id TEXT PRIMARY KEY NOT NULL, node TEXT NOT NULL DEFAULT '', port INTEGER NOT NULL DEFAULT 0, \
 weight REAL, meta BLOB);
@@ -45,33 +47,34 @@ def registered(consul_port: int) -> dict[str, dict[str, Any]]:
 def test_services_and_followed_queries(workspace: Workspace) -> None:
     """For each release in Tests/Released that had them, the services are registered and a subscription is found by its id.
 
-    The subscription of the killed agent is not found: on another machine the kill looks like a power loss, which resets subscriptions."""
-    for release in ("f7fdc83", "ffa9591c", "c1130ce5"):
-        check_services_and_subscriptions(workspace, release)
+    The killed agent's subscription is found only until the machine that recorded it reboots. After that, and on other machines, the kill
+    looks like a power loss, which resets subscriptions."""
+    for_each_release(workspace, "followed.json", check_services_and_subscriptions)
 
 
-def check_services_and_subscriptions(workspace: Workspace, release: str) -> None:
-    released = workspace.root / "Tests" / "Released" / release
-    followed = json.loads((released / "followed.json").read_text())
+def check_services_and_subscriptions(workspace: Workspace, ids: pathlib.Path) -> None:
+    released, followed = ids.parent, json.loads(ids.read_text())
+    boot = pathlib.Path("/proc/sys/kernel/random/boot_id").read_bytes()
     schema = SCHEMA + run([workspace.patina, "consul", "schema"]).stdout
     for state in ("stopped", "killed"):
-        agent = Agent(workspace, f"{release}-{state}", schema=schema)
+        agent = Agent(workspace, state, schema=schema)
         for file in (released / "databases" / state).iterdir():
             name = file.name.removesuffix(".gz").replace("state.db", agent.database.name)
             (agent.directory / name).write_bytes(gzip.decompress(file.read_bytes()))
+        is_kept = state == "stopped" or any(boot in file.read_bytes() for file in agent.directory.glob("*-subscriptions*"))
         (consul_port,) = free_ports(1)
         agent.write_configuration([], None, f'[api.consul]\naddr = "127.0.0.1:{consul_port}"')
         agent.start()
 
         services = wait_until(lambda port=consul_port: registered(port), 20, f"the services of the host are known, {state}")
-        # The two hosts had one name, so each shows both registrations.
+        # Up to c1130ce5, the two hosts had one name, so each shows both registrations.
         check_equal({(service["Service"], *service["Tags"]) for service in services.values()}, {("web", "v1")}, f"services, {state}")
 
         connection = http.client.HTTPConnection("127.0.0.1", agent.api_port, timeout=10)
         connection.request("GET", f"/v1/subscriptions/{followed[state]}")
         answer = connection.getresponse()
-        check_equal(answer.status, 200 if state == "stopped" else 404, f"the subscription, {state}")
-        if state == "killed":
+        check_equal(answer.status, 200 if is_kept else 404, f"the subscription, {state}")
+        if not is_kept:
             continue
         lines = [json.loads(answer.readline()) for _ in range(2)]
         check_equal((lines[0], list(lines[1])), ({"columns": ["id", "n"]}, ["row"]), f"the subscription goes on, {state}")
@@ -80,18 +83,17 @@ def check_services_and_subscriptions(workspace: Workspace, release: str) -> None
 
 def test_backup_stream_and_tokens(workspace: Workspace) -> None:
     """A release's compressed backup stream restores, and a token in its tokens file reads its own table and no other."""
-    for release in ("ffa9591c", "c1130ce5"):
-        check_backup_stream_and_tokens(workspace, release)
+    for_each_release(workspace, "backup.stream.zst", check_backup_stream_and_tokens)
 
 
-def check_backup_stream_and_tokens(workspace: Workspace, release: str) -> None:
-    released = workspace.root / "Tests" / "Released" / release
-    agent = Agent(workspace, release, schema=SCHEMA)
+def check_backup_stream_and_tokens(workspace: Workspace, stream: pathlib.Path) -> None:
+    released = stream.parent
+    agent = Agent(workspace, "node", schema=SCHEMA)
     tokens = agent.directory / "tokens.toml"
     tokens.touch(0o600)
     tokens.write_bytes((released / "tokens.toml").read_bytes())
     agent.configuration.write_text(agent.configuration.read_text().replace("[api]\n", f'[api]\ntokens_file = "{tokens}"\n'))
-    piped(agent, "restore", "-", feed=(released / "backup.stream.zst").read_bytes())
+    piped(agent, "restore", "-", feed=stream.read_bytes())
     agent.start()
 
     token = (released / "test-token.txt").read_text().strip()
@@ -120,6 +122,7 @@ def private_network() -> Iterator[None]:
 
 
 TIMERS = "true_timers.so"
+ENGINE_SOCKET = "engine.sock"
 
 
 class StoredHost:
@@ -140,6 +143,11 @@ class StoredHost:
         check(done.returncode == 0, f"`{' '.join(arguments)}` on {self.name} exited {done.returncode}: {done.stderr}")
         return done.stdout.strip()
 
+    def init(self, *arguments: str, text: str = "") -> None:
+        ports = {"api": self.api_port, "consul": self.consul_port, "pg": self.postgres_port}
+        addresses = [f"--{name}-addr=127.0.0.1:{port}" for name, port in ports.items()]
+        self.cli("init", *arguments, "--host-name", self.name, *addresses, text=text)
+
     def edit(self, old: str, new: str) -> None:
         text = self.configuration.read_text()
         check(old in text, f"the configuration of {self.name} lacks {old!r}")
@@ -155,11 +163,11 @@ class StoredHost:
         except Failure as failure:
             raise Failure(f"{failure}\n{self.log.read_text()[-2500:]}") from None
 
-    def stop(self) -> None:
+    def stop(self, number: int = signal.SIGTERM) -> None:
         """Signals only the agent, so that faketime outlives it and removes its shared memory."""
         if self.process and self.process.poll() is None:
             for child in pathlib.Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text().split():
-                os.kill(int(child), signal.SIGTERM)
+                os.kill(int(child), number)
             self.process.wait(60)
 
     def sql(self, statement: str, user: str = "anyone", password: str = "") -> str:
@@ -175,37 +183,75 @@ class StoredHost:
             return
         check_equal(self.sql(statement), expected, f"`{statement}` on {self.name}")
 
+    def keys(self) -> dict[str, list[Any]]:
+        consul = Client(self.consul_port)
+        wait_until(lambda: consul.request("GET", "/v1/kv/?recurse").status == 200, 30, f"{self.name} has caught up and serves its keys")
+        return {key["Key"]: [key["Value"], key["Flags"]] for key in consul.request("GET", "/v1/kv/?recurse").json}
+
+    def instances(self) -> dict[int, bool] | None:
+        """Whether each instance of `web` passes, by port."""
+        answer = Client(self.consul_port).request("GET", "/v1/health/service/web")
+        if answer.status != 200:
+            return None
+        return {each["Service"]["Port"]: all(one["Status"] == "passing" for one in each["Checks"]) for each in answer.json}
+
+    def unseen(self) -> list[dict[str, Any]]:
+        writes = map(json.loads, self.cli("schema", "unseen", "--json").splitlines())
+        return [{name: write[name] for name in ("change", "table", "key", "values")} for write in writes]
+
     def check_content(self, content: dict[str, Any]) -> None:
         for query, rows in zip(CLUSTER_QUERIES, content["rows"], strict=True):
             self.wait_for(query, rows)
-        consul = Client(self.consul_port)
-        wait_until(lambda: consul.request("GET", "/v1/kv/?recurse").status == 200, 30, f"{self.name} has caught up and serves its keys")
-        keys = {key["Key"]: [key["Value"], key["Flags"]] for key in consul.request("GET", "/v1/kv/?recurse").json}
-        check_equal(keys, content["keys"], f"the keys on {self.name}")
-        check_equal([query["Name"] for query in consul.request("GET", "/v1/query").json], content["queries"], "the prepared queries")
+        check_equal(self.keys(), content["keys"], f"the keys on {self.name}")
+        queries = Client(self.consul_port).request("GET", "/v1/query").json
+        check_equal([query["Name"] for query in queries], content["queries"], "the prepared queries")
 
 
-@needs_root
-@time_limit(300)
-def test_cluster(workspace: Workspace) -> None:
-    """A cluster that c1130ce5 set up keeps its data, schema, CA, tokens and removals, and admits a host with its old join token.
-
-    host1 is the signer and was stopped, host2 was killed, and host3 was killed and then removed. The stored addresses have fixed ports,
-    so the hosts get a network of their own. Their clocks start just after the recording, so that nothing stored ever expires."""
-    with tarfile.open(workspace.root / "Tests" / "Released" / "c1130ce5" / "cluster.tar.xz") as archive:
-        archive.extractall(workspace.directory)
-        offset = int(archive.getmember("facts.json").mtime + 60 - time.time())
-    facts = json.loads((workspace.directory / "facts.json").read_text())
+@contextlib.contextmanager
+def stored_hosts(workspace: Workspace, count: int, offset: int) -> Iterator[list[StoredHost]]:
+    """Hosts in a network of their own, because stored addresses have fixed ports. They are stopped at the end."""
     run(["clang", "-shared", "-fPIC", "-O1", "-o", workspace.directory / TIMERS, pathlib.Path(__file__).with_name("true_timers.c")])
-    hosts = [StoredHost(workspace, number, offset) for number in (1, 2, 3, 4)]
-    for host in hosts[:3]:
-        host.edit("@ROOT@", str(workspace.directory))
+    hosts = [StoredHost(workspace, number + 1, offset) for number in range(count)]
     with private_network(), contextlib.ExitStack() as running:
         for host in hosts:
             running.callback(host.stop)
+        yield hosts
+
+
+@needs_root
+@time_limit(600)
+def test_cluster(workspace: Workspace) -> None:
+    """A cluster that a release set up keeps its data, schema, CA, tokens and removals, and admits a host with its old join token.
+
+    host1 is the signer and was stopped, host2 was killed, and host3 was killed and then removed. Their clocks start just after the
+    recording, so that nothing stored ever expires. Since 0.6.0, the cluster also has containers and an unseen write, and its CA and a
+    token have been rotated."""
+    for_each_release(workspace, "cluster.tar.xz", check_archive)
+
+
+def check_archive(workspace: Workspace, path: pathlib.Path) -> None:
+    with tarfile.open(path) as archive:
+        archive.extractall(workspace.directory)
+        offset = int(archive.getmember("facts.json").mtime + 60 - time.time())
+    facts = json.loads((workspace.directory / "facts.json").read_text())
+    with stored_hosts(workspace, 4, offset) as hosts:
+        for host in hosts[:3]:
+            host.edit("@ROOT@", str(workspace.directory))
         check_cluster(facts, *hosts)
     for host in hosts:
         host.cli("db", "check", str(host.folder / "data" / "state.db"))
+
+
+def check_containers(host: StoredHost, containers: dict[str, Any]) -> None:
+    """Only the stored registrations can tell the agent that one container is gone, and that another has lost its shared network."""
+    wait_until(lambda: len(registered(host.consul_port)) == 3, 30, "the containers are registered while their engine is away")
+    del containers["gone"]
+    containers["owner"]["NetworkSettings"]["SandboxKey"] = "second"
+    # The agent must not find the engine before it has its containers.
+    socket = host.workspace.directory / "starting.sock"
+    Docker(socket).containers = containers
+    socket.rename(socket.with_name(ENGINE_SOCKET))
+    wait_until(lambda: host.instances() == {9001: True, 9003: False}, 60, "the registrations follow the engine", pause=0.2)
 
 
 def check_cluster(facts: dict[str, Any], signer: StoredHost, killed: StoredHost, removed: StoredHost, new: StoredHost) -> None:
@@ -221,14 +267,15 @@ def check_cluster(facts: dict[str, Any], signer: StoredHost, killed: StoredHost,
         ca = json.loads(host.cli("ca", "status", "--json"))
         found = ([each["host"] for each in ca["signers"]], ca["is_signer"], ca["lifetime_secs"], ca["problems"])
         check_equal(found, ([signer.name], host is signer, 365 * 86_400, []), f"the CA on {host.name}")
+        check_equal(host.unseen(), facts.get("unseen", []), f"the unseen writes on {host.name}")
+    if "containers" in facts:
+        check_containers(killed, facts["containers"])
 
     removed.start()
     removed.wait_for_log("was removed")
     removed.stop()
 
-    ports = ["--api-addr", f"127.0.0.1:{new.api_port}", "--consul-addr", f"127.0.0.1:{new.consul_port}"]
-    new.cli("init", "join", "--address", f"127.0.0.1:{new.gossip_port}", "--host-name", new.name, *ports, text=facts["join"])
-    new.edit("[gossip]\n", f'[api.pg]\nbind_addr = "127.0.0.1:{new.postgres_port}"\n\n[gossip]\n')
+    new.init("join", "--address", f"127.0.0.1:{new.gossip_port}", text=facts["join"])
     new.start()
     new.wait_for_log("agent ready")
     new.check_content(facts["content"])
@@ -252,5 +299,7 @@ def check_cluster(facts: dict[str, Any], signer: StoredHost, killed: StoredHost,
     killed.start()
     killed.wait_for_log("agent ready")
     check_equal(killed.sql("SELECT count(*) FROM parts", "reader", facts["token"]), "3", "rows that the cluster token reads")
+    if "rotated" in facts:
+        check_equal(killed.sql("SELECT count(*) FROM parts", "reader", facts["rotated"]), "3", "rows that the token's new secret reads")
     check("42P01" in killed.sql("SELECT count(*) FROM orders", "reader", facts["token"]), "the cluster token reads another table")
     check("authentication failed" in killed.sql("SELECT 1", "former", facts["revoked"]), "a revoked cluster token is accepted")

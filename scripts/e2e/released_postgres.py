@@ -1,22 +1,18 @@
-#!/usr/bin/env python3
 """What a release stored through the PostgreSQL port reads and behaves the same in this build.
 
-`python3 scripts/e2e/released_postgres.py EXECUTABLE FOLDER` records a release: the files that it has after the folder's setup.sql, and
-its answers to probes.sql.
+A release's folder has the files that it had after setup.sql, and its answers to probes.sql.
 """
 
 import contextlib
 import gzip
 import json
 import pathlib
-import sys
 
 from histories.script import parse
 from histories.sessions import Session
 from postgres_server import Server
 from support import Workspace, check, check_equal
-
-FOLDER = pathlib.Path(__file__).resolve().parents[2] / "Tests/Released/c1130ce5/postgres"
+from support.releases import for_each_release
 
 
 def new_agent(workspace: Workspace) -> Server:
@@ -25,9 +21,9 @@ def new_agent(workspace: Workspace) -> Server:
     return agent
 
 
-def stored_agent(workspace: Workspace) -> Server:
+def stored_agent(workspace: Workspace, folder: pathlib.Path) -> Server:
     agent = new_agent(workspace)
-    for file in FOLDER.glob("*.gz"):
+    for file in folder.glob("*.gz"):
         (agent.directory / file.stem).write_bytes(gzip.decompress(file.read_bytes()))
     return agent.start()
 
@@ -45,11 +41,15 @@ def answers(agent: Server, folder: pathlib.Path) -> list[str]:
 
 
 def test_same_answers(workspace: Workspace) -> None:
-    """The views, checks, defaults, generated columns, indexes and sequences of 0.5.0 give its answers, also after DDL and a restart."""
-    agent = stored_agent(workspace)
+    """The views, checks, defaults, generated columns, indexes and sequences of a release give its answers, also after DDL and a restart."""
+    for_each_release(workspace, "postgres", check_same_answers)
+
+
+def check_same_answers(workspace: Workspace, folder: pathlib.Path) -> None:
+    agent = stored_agent(workspace, folder)
 
     def check_answers(when: str) -> None:
-        pairs = zip((FOLDER / "answers.jsonl").read_text().splitlines(), answers(agent, FOLDER), strict=True)
+        pairs = zip((folder / "answers.jsonl").read_text().splitlines(), answers(agent, folder), strict=True)
         differences = [f"expected {expected}\nfound    {found}" for expected, found in pairs if expected != found]
         check(not differences, "\n".join([when, *differences]))
 
@@ -65,8 +65,12 @@ def test_same_answers(workspace: Workspace) -> None:
 
 
 def test_definitions_keep_their_meaning(workspace: Workspace) -> None:
-    """A view and a check that 0.5.0 stored as text keep their meaning when this build changes their tables."""
-    session = Session(stored_agent(workspace).port)
+    """A view and a check that a release stored keep their meaning when this build changes their tables."""
+    for_each_release(workspace, "postgres", check_definitions)
+
+
+def check_definitions(workspace: Workspace, folder: pathlib.Path) -> None:
+    session = Session(stored_agent(workspace, folder).port)
     session.rows("ALTER TABLE points ADD secret integer DEFAULT 4")
     check_equal(session.rows("SELECT * FROM scaled"), [["1", "2", "20"]], "the view after its table gained a column")
     change = session.run("ALTER TABLE readings ALTER level TYPE numeric")
@@ -86,7 +90,3 @@ def record(executable: str, folder: pathlib.Path) -> None:
             file = pathlib.Path(f"{agent.database}{suffix}")
             (folder / f"{file.name}.gz").write_bytes(gzip.compress(file.read_bytes(), mtime=0))
         (folder / "answers.jsonl").write_text("\n".join(answers(agent.start(), folder)) + "\n")
-
-
-if __name__ == "__main__":
-    record(sys.argv[1], pathlib.Path(sys.argv[2]))

@@ -16,7 +16,8 @@ extension Settings {
         },
         Setting(
             "gossip.compression.dict_dir", "\"/etc/patina/dictionaries\"", fallback: "none",
-            "a directory of zstd dictionaries, which peers then do not have to send. It is read at startup and by `patina reload-dicts`"
+            "a directory of zstd dictionaries, which peers then do not have to send. "
+                + "It is read at startup and by `patina debug reload-dicts`"
         ) { (reader, key, new) throws(ConfigurationError) in new.gossip.compression.directory = try reader.string(key) },
         Setting(
             "gossip.compression.dict_file", "\"services.dict\"", fallback: "the dictionary that the cluster trains",

@@ -31,6 +31,8 @@ public final class HTTPServer: Sendable {
         package var overview: (@Sendable () async -> ClusterSnapshot?)?
         /// The agent is configured for the shared schema, which tells clients that they may send DDL.
         package var isSchemaShared = false
+        /// The agent runs as `corrosion`, some of whose callers reject unknown JSON fields.
+        package var hasCorrosionForms = false
         /// Nil if tracing is off.
         package var tracer: Tracer?
 
@@ -61,7 +63,7 @@ public final class HTTPServer: Sendable {
             crossOrigin: CrossOrigin(
                 readers: configuration.allowedOrigins, writers: configuration.writingOrigins, hosts: configuration.allowedHosts),
             problems: configuration.problems, overview: configuration.overview.map { CachedResponse($0) },
-            isSchemaShared: configuration.isSchemaShared, tracer: configuration.tracer)
+            isSchemaShared: configuration.isSchemaShared, hasCorrosionForms: configuration.hasCorrosionForms, tracer: configuration.tracer)
     }
 
     /// Creates a server for another socket of the same agent. The two servers share their limits.

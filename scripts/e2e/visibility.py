@@ -3,6 +3,7 @@
 import json
 from typing import Any
 
+from admin_player import as_corrosion
 from harness import Agent, Workspace, check, check_equal, wait_until
 from health import status
 
@@ -105,3 +106,19 @@ def test_unchanged_write(workspace: Workspace) -> None:
     check_equal(second.client().scalar("SELECT count(*) FROM x"), 1, "its rows")
     durable = write(first, upsert, options="wait=1&wait_timeout=25")["durable"]
     check_equal((durable["enough"], len(durable["has"])), (True, 1), "a third attempt")
+
+
+def test_position_as_corrosion(workspace: Workspace) -> None:
+    """Under Corrosion's name, a write that changes nothing has only Corrosion's fields, unless the request uses an extension."""
+    (agent,) = workspace.cluster(1, schema=ALL)
+    upsert = "INSERT INTO x VALUES (1) ON CONFLICT DO NOTHING"
+    write(agent, upsert)
+    check("position" in write(agent, upsert), "no position under Patina's name")
+    agent.terminate()
+    as_corrosion(workspace, agent).start()
+    check_equal(sorted(write(agent, upsert)), ["actor_id", "results", "time", "version"], "the fields")
+    check("position" in write(agent, upsert, options="wait=1&wait_timeout=1"), "no position with ?wait")
+    connection = agent.client().connection
+    for header in ({"patina-inline-codes": "true"}, {"idempotency-key": "first"}):
+        connection.request("POST", "/v1/transactions", json.dumps([upsert]), {"content-type": "application/json"} | header)
+        check("position" in json.load(connection.getresponse()), f"no position with {header}")

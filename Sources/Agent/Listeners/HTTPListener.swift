@@ -55,6 +55,7 @@ struct HTTPListener: FrontEndListener {
         settings.allowedHosts = api.allowedHosts
         settings.hostNames = context.configuration.gossip.ownNames
         settings.isSchemaShared = context.configuration.database.isSchemaShared
+        settings.hasCorrosionForms = Dialect.current == .corrosion
         if api.hasClusterPage {
             settings.overview = { [collector = ClusterPageCollector(context.statusCollector, schema: context.node)] in
                 guard let overview = await collector.overview() else { return nil }

@@ -26,14 +26,16 @@ final class APIHandler: AnyThreadHandler {
     /// The cached response of `/v1/cluster`. Nil if that route and the cluster page are disabled.
     let overview: CachedResponse<ClusterSnapshot>?
     let isSchemaShared: Bool
+    let hasCorrosionForms: Bool
     private let tracer: Tracer?
 
     init(
         backend: any ClientAccess, authorization: Authorization, limits: HTTPLimits, crossOrigin: CrossOrigin = CrossOrigin(),
         problems: @escaping @Sendable () -> [String] = { [] }, overview: CachedResponse<ClusterSnapshot>? = nil,
-        isSchemaShared: Bool = false, tracer: Tracer? = nil
+        isSchemaShared: Bool = false, hasCorrosionForms: Bool = false, tracer: Tracer? = nil
     ) {
         self.isSchemaShared = isSchemaShared
+        self.hasCorrosionForms = hasCorrosionForms
         self.tracer = tracer
         self.overview = overview
         self.problems = problems

@@ -43,8 +43,10 @@ extension APIHandler {
             // Released before the response, because the client may send its next request at once.
             share?.giveBack()
             switch result {
-            case .success(let outcome):
+            case .success(var outcome):
                 if let wait { return confirm(outcome, wait, since: started, blobs, exchange) }
+                // A request that uses none of Patina's extensions may come from a caller that rejects unknown fields.
+                if hasCorrosionForms, !inlineCodes, key == nil { outcome.position = nil }
                 exchange.respond(.json(200, encode(outcome, blobs, time: started.duration(to: .now))))
             case .failure(let error): exchange.respond(transactionFailure(error, hasKey: key != nil, inline: inlineCodes))
             }

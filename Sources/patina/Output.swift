@@ -42,7 +42,10 @@ enum Output {
             defer { buffer.removeAll(keepingCapacity: true) }
             return buffer
         }
-        if !write(pending, to: STDOUT_FILENO) { exit(1) }
+        if write(pending, to: STDOUT_FILENO) { return }
+        let code = errno
+        if code != EPIPE { progress("error: cannot write to standard output: \(String(cString: strerror(code)))\n") }
+        exit(1)
     }
 
     private static func escaped(_ text: String) -> String { VisibleText.escaped(text, as: .json, keepsLines: true) }

@@ -92,6 +92,27 @@ final class BackupTests {
         try copy.expectSound()
     }
 
+    @Test("backup: a command does not take the temporary file of a running one, but removes that of a killed one")
+    func overlapping() throws {
+        let store = try open("db", schema: Self.schema)
+        defer { store.close() }
+        for number in 1...60 { try store.run("INSERT INTO t VALUES ('k\(number)', 1, zeroblob(60000))") }
+        let (database, partial) = (StoreLocation.file(path("db")), path("copy.partial"))
+        let source = try SnapshotSource(of: database, temporaryFile: path("outgoing"))
+        for name in [partial, partial + ".claim"] { try Data("left".utf8).write(to: URL(fileURLWithPath: name)) }
+        var refusals: [Bool] = []
+        _ = try Backup.write(database, to: path("copy")) { _ in
+            refusals.append((try? Backup.write(database, to: path("copy"))) == nil)
+            refusals.append((try? SnapshotSource(of: database, temporaryFile: partial)) == nil)
+            refusals.append((try? SnapshotSink(byteCount: source.byteCount, fingerprint: source.fingerprint, file: partial)) == nil)
+        }
+        #expect(Set(refusals) == [true])
+        #expect(try files().filter { !$0.hasPrefix("db") } == ["copy"])
+        let copy = try open("copy")
+        defer { copy.close() }
+        #expect(try copy.contentFingerprint() == store.contentFingerprint())
+    }
+
     @Test("backup: neither an existing file nor a foreign database is touched, and nothing is left behind")
     func refusals() throws {
         let store = try open("db", schema: Self.schema)

@@ -39,16 +39,11 @@ public enum Backup {
         _ database: StoreLocation, to path: String, progressed: (CopyProgress) -> Void = { _ in }
     ) throws(BackupError) -> Report {
         guard FileOperations.size(path) == nil else { throw .exists(path: path) }
-        let partial = path + ".partial"
-        FileOperations.remove(partial)
-        do throws(BackupError) {
-            let actor = try copy(database, to: .file(partial), progressed)
-            try FileOperations.rename(partial, to: path, replacing: false)
-            return Report(bytes: FileOperations.size(path) ?? 0, actor: actor)
-        } catch {
-            FileOperations.remove(partial)
-            throw error
-        }
+        let partial = try ClaimedPath(path + ".partial")
+        defer { withExtendedLifetime(partial) {} }
+        let actor = try copy(database, to: .file(partial.path), progressed)
+        try FileOperations.rename(partial.path, to: path, replacing: false)
+        return Report(bytes: FileOperations.size(path) ?? 0, actor: actor)
     }
 
     /// Copies a database to a new file without its identity, its free pages and its WAL. Returns the identity.

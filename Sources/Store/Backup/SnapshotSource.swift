@@ -32,13 +32,7 @@ public final class SnapshotSource {
             fingerprint = SnapshotFingerprint.of(bytes)
             return
         }
-        FileOperations.remove(path)
-        _ = try Backup.write(database, to: path)
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        let reason = FileOperations.failure(path)
-        // The open descriptor keeps the content.
-        FileOperations.remove(path)
-        guard descriptor >= 0 else { throw reason }
+        let descriptor = try Self.unlinkedCopy(of: database, at: path)
         var (size, sum) = (Int64(0), SnapshotFingerprint())
         while true {
             guard let piece = Self.read(descriptor, at: size, upTo: Self.readBytes) else {
@@ -76,6 +70,16 @@ public final class SnapshotSource {
         }
     }
 
+    /// Returns a descriptor, which keeps the content after the file is removed.
+    private static func unlinkedCopy(of database: StoreLocation, at path: String) throws(BackupError) -> Int32 {
+        let claim = try ClaimedPath(path)
+        defer { withExtendedLifetime(claim) {} }
+        _ = try Backup.write(database, to: path)
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw FileOperations.failure(path) }
+        return descriptor
+    }
+
     /// Nil when the file cannot be read; empty at its end.
     private static func read(_ descriptor: Int32, at offset: Int64, upTo count: Int) -> [UInt8]? {
         var failed = false
@@ -100,7 +104,8 @@ public final class SnapshotSink {
     private var sum = SnapshotFingerprint()
     private var memory: [UInt8] = []
     /// Nil when the backup is kept in memory.
-    private let path: String?
+    private var claim: ClaimedPath?
+    private var path: String? { claim?.path }
     private var descriptor: Int32 = -1
 
     /// - Parameters:
@@ -109,16 +114,14 @@ public final class SnapshotSink {
     public init(byteCount: Int64, fingerprint: Fingerprint, file path: String?) throws(BackupError) {
         self.byteCount = byteCount
         self.fingerprint = fingerprint
-        self.path = path
         guard let path else { return }
-        FileOperations.remove(path)
+        claim = try ClaimedPath(path)
         descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
         guard descriptor >= 0 else { throw FileOperations.failure(path) }
     }
 
     deinit {
         if descriptor >= 0 { close(descriptor) }
-        if let path { FileOperations.remove(path) }
     }
 
     /// Appends the next piece. Throws `BackupError.damaged` when the announced size is exceeded.

@@ -59,6 +59,12 @@ struct InitCluster: ParsableCommand {
             let option = global.namesConfiguration ? " --config \(HostSetup.shellWord(global.configurationPath))" : ""
             Output.error("Then create a token for the other hosts with\n    patina join-token create\(option)")
             Output.error("Keep a copy of the CA key \(setup.caKeyFile) in a safe place. Other hosts do not need it.")
+            // A number without a unit means seconds, but may have been meant as days.
+            if let lifetime, lifetime.seconds < 3_600 {
+                Output.error(
+                    "warning: host certificates are valid for only \(lifetime.seconds) seconds. To change that, start the agent and run\n"
+                        + "    patina ca add-signer --lifetime \(CertificateLifetime.usual.text)\(option)")
+            }
         }
     }
 }

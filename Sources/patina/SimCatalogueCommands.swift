@@ -102,8 +102,8 @@ struct SimMutants: ParsableCommand {
         commandName: "mutants",
         abstract: "List or inject known bugs, to verify that the checks catch them.",
         discussion: """
-            Given scenarios that name mutants, such as scenarios/negative/*.toml, the command runs each scenario with each of its mutants \
-            until a check fails, and prints a table. The exit code is 1 if a mutant survived.
+            Given scenarios that name mutants, such as the examples in scenarios/negative, the command runs each scenario with each of its \
+            mutants until a check fails, and prints a table. The exit code is 1 if a mutant survived.
             """)
 
     @Argument(help: ArgumentHelp("Scenarios with a line \"# mutants: NAME, NAME\".", valueName: "file"))

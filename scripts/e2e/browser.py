@@ -29,7 +29,7 @@ class Page:
         read_there, self.requests = os.pipe()
         self.answers, write_there = os.pipe()
         # The browser reads at descriptor 3 and writes at 4, whatever numbers the pipes have.
-        connect = f'exec 10<&{read_there} 11>&{write_there}; exec "$@" 3<&10 4>&11'
+        connect = f'exec {{input}}<&{read_there} {{output}}>&{write_there}; exec "$@" 3<&$input 4>&$output'
         self.process = subprocess.Popen(
             ["bash", "-c", connect, "bash", chromium(), "--headless", "--no-sandbox", "--disable-gpu",
              f"--user-data-dir={workspace.directory}/page", "--remote-debugging-pipe"],

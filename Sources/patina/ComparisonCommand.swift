@@ -1,3 +1,4 @@
+import Glibc
 import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
@@ -89,7 +90,9 @@ struct Compare: ParsableCommand {
 
     /// - Returns: the folders of the simulated and of the live runs.
     private func runBothSides(of file: String) async throws -> [String] {
-        let root = out ?? (1...).lazy.map { "runs/compare-\($0)" }.first(where: FileAccess.isMissing) ?? "runs"
+        let root = out ?? Self.claimFolder()
+        // The folder is still empty if the scenario was refused.
+        defer { if out == nil { rmdir(root) } }
         let folders = ["\(root)/sim", "\(root)/live"]
         let (settings, first, count) = (overrides.settings, seedOption.seed, seeds ?? Self.defaultSeeds)
         try await LiveRunCommand.untilStopped {
@@ -109,6 +112,14 @@ struct Compare: ParsableCommand {
             }
         }
         return folders
+    }
+
+    /// Creates the next free `runs/compare-N` at once, so that a second command takes another. The caller's validation reports failures.
+    private static func claimFolder() -> String {
+        mkdir("runs", 0o777)
+        var number = 1
+        while mkdir("runs/compare-\(number)", 0o777) != 0, errno == EEXIST { number += 1 }
+        return "runs/compare-\(number)"
     }
 
     private func lines(_ comparison: Comparison) -> [String] {

@@ -194,7 +194,7 @@ def test_streams(workspace):
     check("the file already exists" in agent.cli("backup", "--from-agent", saved, expect=1).stderr, "an existing file is replaced")
     piped(agent, "backup", "-", "--json", expect=2)
     with open("/dev/full", "wb") as full:
-        done = subprocess.run([agent.patina, "--config", agent.config, "backup", "-"], stdout=full, stderr=subprocess.PIPE, check=False)
+        done = subprocess.run([agent.patina, "-c", agent.configuration, "backup", "-"], stdout=full, stderr=subprocess.PIPE, check=False)
     check(done.returncode == 1 and b"No space left" in done.stderr, f"a backup to a full disk: {done}")
     write(agent, 1_000, 10, "later")
     check_equal(

@@ -168,3 +168,11 @@ def test_removed_signer(workspace: Workspace) -> None:
     join(host, token)
     write(host.start(), 1)
     wait_for_row(second, 1)
+
+
+def test_short_lifetime(workspace: Workspace) -> None:
+    """A lifetime without a unit means seconds, so `init cluster` warns about one that was probably meant in days."""
+    for lifetime, warns in (("90", True), ("90d", False)):
+        host = JoiningAgent(workspace, f"host-{lifetime}")
+        said = host.cli("init", "cluster", host.address, *host.init_options, "--lifetime", lifetime).stderr
+        check(("valid for only" in said) == warns, said)

@@ -71,13 +71,15 @@ def test_files(workspace):
 
 
 def test_own_scenario_is_kept(workspace):
-    """A run into the folder of a hand-written scenario.toml keeps a backup of that file, and none of a file that a run wrote."""
+    """A run into the folder of a hand-written or edited scenario.toml keeps a backup of that file, and none of a file that a run wrote."""
     file = workspace.directory / "scenario.toml"
-    texts = [f"# Draft {number}\n" + (workspace.root / "scenarios/smoke/restart-three.toml").read_text() for number in (1, 2)]
-    for text in texts:
-        file.write_text(text)
-        sim(workspace, "run", file, "--out", workspace.directory)
-        sim(workspace, "run", file, "--set", "topology.nodes=4", "--out", workspace.directory)
+    texts = [(workspace.root / "scenarios/smoke/restart-three.toml").read_text()]
+    file.write_text(texts[0])
+    sim(workspace, "run", file, "--out", workspace.directory)
+    sim(workspace, "run", file, "--set", "topology.nodes=4", "--out", workspace.directory)
+    texts.append(file.read_text().replace("nodes = 4", "nodes = 5"))
+    file.write_text(texts[1])
+    sim(workspace, "run", file, "--set", "topology.nodes=3", "--out", workspace.directory)
     check_equal([path.read_text() for path in sorted(workspace.directory.glob("scenario.toml.*.bak"))], texts, "backups")
 
 

@@ -19,7 +19,9 @@ struct RootKeyFiles: RootKeyStorage {
         guard lock >= 0 else {
             throw CAError("cannot write next to \(keyFile): \(SystemError("open").reason); run this as root, or pass --ca-key")
         }
-        guard flock(lock, LOCK_EX | LOCK_NB) == 0 else {
+        // The previous holder may have unlinked the file between `open` and `flock`.
+        var status = stat()
+        guard flock(lock, LOCK_EX | LOCK_NB) == 0, fstat(lock, &status) == 0, status.st_nlink > 0 else {
             close(lock)
             throw CAError("another `patina ca rotate` is running on this host")
         }

@@ -113,13 +113,20 @@ public enum SimulationCommand {
         try PathValidation.requireWritable(directory)
     }
 
-    /// Writes the canonical `scenario.toml`. Users give their own files that name too, so one that is not canonical is kept as a backup.
+    /// Writes the canonical `scenario.toml`. Users give their own files that name too, so it keeps a backup of one that the folder's last
+    /// run did not write. That run's `metrics.json` must still be in place.
     static func write(_ scenario: Scenario, into directory: String) throws(ScenarioError) {
         let (path, canonical) = ("\(directory)/scenario.toml", Array(scenario.canonical.utf8))
-        if let old = try? FileAccess.readBytes(path), old != canonical, old != (try? Array(Scenario.load(path: path).canonical.utf8)) {
-            var number = 1
-            while !FileAccess.isMissing("\(path).\(number).bak") { number += 1 }
-            try write(old, to: "\(path).\(number).bak")
+        let lastHash = try? JSONDocument.parse(FileAccess.read("\(directory)/metrics.json")).required("scenario_hash").string()
+        do throws(FileAccess.Failure) {
+            let old = FileAccess.isMissing(path) ? canonical : try FileAccess.readBytes(path)
+            if old != canonical, hexadecimalString(SHA256.digest(of: old)) != lastHash {
+                var number = 1
+                while !FileAccess.isMissing("\(path).\(number).bak") { number += 1 }
+                try FileAccess.write(old, to: "\(path).\(number).bak", replaces: false)
+            }
+        } catch {
+            throw ScenarioError(file: path, line: nil, message: "cannot keep a backup of the file: \(error.reason)")
         }
         try write(canonical, to: path)
     }

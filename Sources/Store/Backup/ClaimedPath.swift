@@ -28,18 +28,23 @@ final class ClaimedPath {
         let (file, flags) = (lockFile(of: path), O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         // The agent and root share these names. Read access is enough to lock a file that the other one left.
         var descriptor = open(file, O_RDWR | O_CREAT | O_EXCL | flags, 0o644)
-        if descriptor >= 0 {
+        let isNew = descriptor >= 0
+        if isNew {
             fchmod(descriptor, 0o644)
         } else {
             guard errno == EEXIST else { throw FileOperations.failure(path) }
             descriptor = open(file, (access(file, W_OK) == 0 ? O_RDWR : O_RDONLY) | flags)
             guard descriptor >= 0 else { throw errno == ENOENT ? inUse(path) : FileOperations.failure(file) }
         }
-        // A file system without locks must still take backups.
-        let isFree = flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK
+        let code = flock(descriptor, LOCK_EX | LOCK_NB) == 0 ? 0 : errno
+        // On a file system without locks, the claim belongs to the command that created the file.
+        guard isNew || code == 0 || code == EWOULDBLOCK else {
+            close(descriptor)
+            throw .file(path: file, reason: "the file cannot be locked; remove it if no other backup or restore is running")
+        }
         // The previous holder may have unlinked the file between `open` and `flock`.
         var (held, named) = (stat(), stat())
-        guard isFree, fstat(descriptor, &held) == 0, lstat(file, &named) == 0, held.st_ino == named.st_ino else {
+        guard code != EWOULDBLOCK, fstat(descriptor, &held) == 0, lstat(file, &named) == 0, held.st_ino == named.st_ino else {
             close(descriptor)
             throw inUse(path)
         }

@@ -19,8 +19,8 @@ package struct LiveVerdict {
     /// - Parameter unusableReasons: how the machine failed to keep up. The page shows these first.
     package func write(to directory: String, unusableReasons: [String] = []) throws(ScenarioError) {
         try SimulationCommand.prepare(directory)
-        try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
         try SimulationCommand.write(scenario, into: directory)
+        try SimulationCommand.write(metrics.json, to: "\(directory)/metrics.json")
         try SimulationCommand.write(TraceDocument.text(of: recorder, scenario: scenario), to: "\(directory)/trace.json")
         let page = ReportPage(report: report, scenario: scenario, metrics: metrics, recorder: recorder, unusableReasons: unusableReasons)
         try SimulationCommand.write(page.html, to: "\(directory)/report.html")

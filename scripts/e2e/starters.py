@@ -1,11 +1,13 @@
 """`patina sim new`, runs with several seeds, and comparisons of swarms and of the folders that ffa9591c wrote."""
 
+import concurrent.futures
 import json
 import re
 import subprocess
 from typing import Any
 
 from harness import Workspace, check, check_equal, run
+from support import nightly
 
 OLD = "scripts/e2e/vectors/runs-ffa9591c"
 AWKWARD = '''
@@ -105,3 +107,13 @@ def test_older_folders(workspace: Workspace) -> None:
     before, now = acknowledged(old / "sim", old / "live"), acknowledged(old / "sim", "new/live")
     check(before["b"] < before["a"] and not before["comparable"], f"an older live run counted fewer transactions: {before}")
     check(now["b"] == now["a"] and now["comparable"], f"the engines count different transactions: {now}")
+
+
+@nightly
+def test_overlapping_comparisons(workspace: Workspace) -> None:
+    """Two comparisons that run at the same time write to different folders."""
+    command = ["compare", "--run", workspace.root / OLD / "sim/scenario.toml", "--seeds", 1, "--seed"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda seed: patina(workspace, *command, seed), (1, 2)))
+    runs = sorted([run.name for run in folder.iterdir()] for folder in workspace.directory.glob("runs/compare-*/sim"))
+    check_equal(runs, [["seed-1"], ["seed-2"]], "the runs in each folder")

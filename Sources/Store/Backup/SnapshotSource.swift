@@ -104,8 +104,9 @@ public final class SnapshotSink {
     private var sum = SnapshotFingerprint()
     private var memory: [UInt8] = []
     /// Nil when the backup is kept in memory.
+    private let path: String?
+    /// Held until the file is saved.
     private var claim: ClaimedPath?
-    private var path: String? { claim?.path }
     private var descriptor: Int32 = -1
 
     /// - Parameters:
@@ -114,6 +115,7 @@ public final class SnapshotSink {
     public init(byteCount: Int64, fingerprint: Fingerprint, file path: String?) throws(BackupError) {
         self.byteCount = byteCount
         self.fingerprint = fingerprint
+        self.path = path
         guard let path else { return }
         claim = try ClaimedPath(path)
         descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -157,7 +159,9 @@ public final class SnapshotSink {
     public func save(as name: String) throws(BackupError) {
         try checkWhole()
         guard let path else { preconditionFailure("a snapshot in memory has no file") }
+        guard claim != nil else { throw .file(path: path, reason: "the backup has already been saved") }
         try FileOperations.rename(path, to: name, replacing: false)
+        claim = nil
     }
 
     /// Verifies the backup and opens it as a database.

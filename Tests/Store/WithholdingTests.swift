@@ -149,6 +149,34 @@ import Testing
         #expect(try reader.text(Self.view) == ["8"])
     }
 
+    @Test("withholding: a cell that one peer has kept is not lost when the wait for dropped cells ends")
+    func keptCell() throws {
+        let harness = StoreHarness("withholding-kept-cell")
+        let (wide, narrow) = ("CREATE TABLE t (id INTEGER PRIMARY KEY, a, v)", "CREATE TABLE t (id INTEGER PRIMARY KEY, a)")
+        let (keeper, other) = (try harness.store(1, schema: wide), try harness.store(2, schema: wide))
+        func recreateColumn(_ store: Store) throws {
+            for text in [narrow, wide] {
+                _ = try store.applySchema([SchemaFile(path: "s", text: text)], allowDestructive: true)
+                try store.finishUpkeep()
+            }
+        }
+        // The first version waits for a cell that nobody has. It may have overwritten the second, which is reduced.
+        keeper.take(try other.run("INSERT INTO t VALUES (1, 1, 'gone')").chunks)
+        try recreateColumn(keeper)
+        for sql in ["INSERT INTO t VALUES (2, 1, 'kept')", "UPDATE t SET a = 2 WHERE id = 2"] { other.take(try keeper.run(sql).chunks) }
+        try recreateColumn(other)
+
+        let reader = try harness.store(3, schema: wide)
+        for peer in [other, keeper] { try sync(reader, from: peer) }
+        harness.clock.nanoseconds += MissingCellTimeouts.timeout + 1
+        for peer in [other, keeper] {
+            try sync(reader, from: peer)
+            try reader.finishUpkeep()
+        }
+        #expect(try reader.text("SELECT id FROM t WHERE v = 'kept'").count == 1)
+        #expect(try reader.text("SELECT * FROM t ORDER BY id") == keeper.text("SELECT * FROM t ORDER BY id"))
+    }
+
     @Test("position: a transaction that changes nothing has what the store had applied, also when its key is repeated")
     func position() throws {
         let (writer, reader) = try stores(StoreHarness("position"), isPaused: false)

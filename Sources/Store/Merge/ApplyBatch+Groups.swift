@@ -60,14 +60,20 @@ extension ApplyBatch {
 
     /// Splits a group that this batch has found not to be whole. What is in neither part is withheld.
     ///
-    /// - Returns: the chunks that depend on no other version or stay invisible, and those to report as refused.
+    /// - Returns: the chunks that depend on no other version, stay invisible or cannot wait, and those to report as refused.
     func salvage(_ group: VersionGroup) -> (chunks: [Chunk], refused: [RefusedChunk]) {
         let (thin, named) = (Set(thin), Set(refused.map(\.id)))
         var (chunks, paused) = ([Chunk](), [RefusedChunk]())
+        // If these were withheld, their timeout could expire, and a peer without the cells would then complete them.
+        var urgent = VersionSets()
+        for chunk in group.chunks where backlog.suppliesMissingCells(chunk) && !deferred.contains(chunk.id) {
+            urgent.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor)
+        }
         for chunk in group.chunks {
             // A reduced version is not deferred, because it would later be merged, and served to peers, without what overwrote it. Only a
             // thin chunk is, since other peers complete it.
-            if chunk.isIndependent || deferred.contains(chunk.id) && (chunk.ties != .reduced || thin.contains(chunk.id)) {
+            let staysInvisible = deferred.contains(chunk.id) && (chunk.ties != .reduced || thin.contains(chunk.id))
+            if chunk.isIndependent || staysInvisible || urgent.contains(chunk.id) {
                 chunks.append(chunk)
             } else if deferred.contains(chunk.id), !named.contains(chunk.id), let table = replica.pauses.heldTables(of: chunk).first {
                 // The table's resumption waits for this version. Sync does not request a refused one before that, but with a tombstone

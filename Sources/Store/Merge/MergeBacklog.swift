@@ -121,6 +121,16 @@ final class MergeBacklog {
         return names
     }
 
+    /// Whether the chunk has cells that another peer had dropped, and without which its version is accepted after a timeout.
+    func suppliesMissingCells(_ chunk: Chunk) -> Bool {
+        guard !lacked.isEmpty, let changeset = try? ChangesetCodec.decode(chunk.body) else { return false }
+        return changeset.rows.contains { row in
+            let table = changeset.tables[row.table]
+            return lacked.hasStarted(DroppedName(table: table.name), for: chunk.id)
+                || row.cells.contains { lacked.hasStarted(DroppedName(table: table.name, column: table.columns[$0.column]), for: chunk.id) }
+        }
+    }
+
     // MARK: Partial versions
 
     /// Refuses a chunk that would exceed `StoreOptions.partialBytes`; sync requests it again later. The limit exists because the rest of a

@@ -60,6 +60,14 @@ struct MissingCellTimeouts {
         return true
     }
 
+    var isEmpty: Bool { waits.isEmpty }
+
+    /// Whether the version's timeout for `name` is running or has expired.
+    func hasStarted(_ name: DroppedName, for id: ChunkID) -> Bool {
+        guard let known = waits[Origin(name: name, actor: id.actor)] else { return false }
+        return known.lost.contains(id.version) || known.waiting.contains { $0.versions.contains(id.version) }
+    }
+
     private static func bound(_ versions: inout IntervalSet) {
         guard versions.ranges.count > rangeLimit, let first = versions.ranges.first, let last = versions.ranges.last else { return }
         versions.insert(first.lowerBound...last.upperBound)

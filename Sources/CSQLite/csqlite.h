@@ -36,6 +36,9 @@ static inline int patina_sqlite3_db_config_flag(sqlite3 *db, int option, int val
     int result = 0;
     return sqlite3_db_config(db, option, value, &result);
 }
+static inline void patina_sqlite3_disable_optimizations(sqlite3 *db, unsigned mask) {
+    sqlite3_test_control(SQLITE_TESTCTRL_OPTIMIZATIONS, db, mask);
+}
 // SQLITE_TRANSIENT is a function pointer cast that Swift does not import.
 static inline sqlite3_destructor_type patina_sqlite3_transient(void) { return SQLITE_TRANSIENT; }
 

@@ -83,6 +83,7 @@ import PatinaCore
         }
         handle = opened
         interrupter = Interrupter(opened)
+        FaultyOptimizations.disable(on: handle)
         if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
     }
 

@@ -71,6 +71,18 @@ import Testing
         #expect(view.at(99, nil, .sound) == .trusted && !view.tracker.needsClock)
     }
 
+    @Test("standings: missing earlier versions delay the trust in a host that returns, for a limited time")
+    func gaps() {
+        let view = View()
+        #expect(view.at(1, nil, .incomplete) == .trusted && view.at(2, .down) == .failed)
+        #expect(view.at(10, .alive, .incomplete) == .failed && view.at(11, nil, .sound) == .trusted)
+        view.at(20, .down)
+        #expect(view.at(30, .alive, .missing) == .failed && view.at(32, nil, .incomplete) == .failed)
+        // A host that keeps naming later versions does not extend the wait.
+        #expect(view.at(35, nil, .missing) == .failed && view.at(39, nil, .incomplete) == .failed)
+        #expect(view.at(40) == .trusted && !view.tracker.needsClock)
+    }
+
     @Test("standings: a process that is replaced unnoticed stays trusted, until it says that its results are stale")
     func replaced() {
         let view = View()

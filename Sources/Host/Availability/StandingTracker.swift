@@ -7,6 +7,8 @@ import PatinaProtocol
 struct StandingTracker {
     /// After the local copy has been out of date for this long, the results of all other members are in doubt.
     static let staleCopyTime = Duration.seconds(10)
+    /// How long incomplete evidence delays the trust in a member. The missing versions may be of any table, and may never be accepted.
+    static let gapTime = Duration.seconds(8)
 
     /// What is known about the checks of a member that is present.
     enum Evidence {
@@ -14,6 +16,8 @@ struct StandingTracker {
         case sound
         /// It has not reported on them since it started or returned, or the version that it named has not arrived.
         case missing
+        /// The version that it named has arrived, but earlier ones have not. They may have failed or deleted an instance.
+        case incomplete
         /// It is running them again.
         case pending
         case unpublished
@@ -36,6 +40,14 @@ struct StandingTracker {
         /// Its instances could be served when the period began, so they are last known ones. A doubt never brings others back.
         var isServed: Bool
         var until: Instant
+        /// When incomplete evidence starts to suffice; nil until there is some.
+        var gapDeadline: Instant?
+
+        /// Nil once the missing versions have had their time.
+        func awaitingGaps(now: Instant) -> Wait? {
+            let deadline = gapDeadline ?? now + StandingTracker.gapTime
+            return now < deadline ? Wait(doubt: doubt, isServed: isServed, until: until, gapDeadline: deadline) : nil
+        }
     }
 
     private struct Entry {
@@ -172,6 +184,7 @@ struct StandingTracker {
         case .sound: nil
         // A process that was replaced before anyone missed it has results that are a few seconds old.
         case .missing: entry.wait
+        case .incomplete: entry.wait?.awaitingGaps(now: now)
         case .pending: entry.wait ?? (facts.isWatching ? wait(for: .restart, after: entry.host.standing, now: now) : nil)
         case .unpublished:
             entry.wait?.doubt == .disk ? entry.wait : wait(for: .disk, after: entry.wait == nil ? .trusted : entry.host.standing, now: now)

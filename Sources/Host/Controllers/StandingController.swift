@@ -106,14 +106,15 @@ final class StandingController: Controller {
 
     private static func evidence(of actor: ActorID, _ context: any ControllerContext) -> StandingTracker.Evidence {
         let node = context.node
-        guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return .missing }
-        guard attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
+        guard let member = node.member(actor), !member.attributes.isEmpty else { return .missing }
+        guard member.attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
         switch node.health(of: actor)?.health.checks {
         case nil: return .missing
         case .current(let version):
             // After a restart, the version may belong to any table, and wait here for a schema or for the end of a pause.
-            return version == 0 || node.ledger.isComplete(actor, version) || node.ledger[actor]?.partials[version]?.missing.isEmpty == true
-                ? .sound : .missing
+            guard version == 0 || node.ledger.isComplete(actor, version) || node.ledger[actor]?.partials[version]?.missing.isEmpty == true
+            else { return .missing }
+            return node.lacksVersions(of: member, before: version) ? .incomplete : .sound
         case .verifying: return .pending
         case .unpublished: return .unpublished
         }

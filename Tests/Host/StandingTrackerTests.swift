@@ -71,7 +71,7 @@ import Testing
         #expect(view.at(99, nil, .sound) == .trusted && !view.tracker.needsClock)
     }
 
-    @Test("standings: missing earlier versions delay the trust in a host that returns, for a limited time")
+    @Test("standings: a host that returns is not trusted while its versions are missing, but the wait is limited")
     func gaps() {
         let view = View()
         #expect(view.at(1, nil, .incomplete) == .trusted && view.at(2, .down) == .failed)

@@ -7,7 +7,7 @@ import PatinaProtocol
 struct StandingTracker {
     /// After the local copy has been out of date for this long, the results of all other members are in doubt.
     static let staleCopyTime = Duration.seconds(10)
-    /// How long incomplete evidence delays the trust in a member. The missing versions may be of any table, and may never be accepted.
+    /// The longest wait for the rest of incomplete evidence. The missing versions may have been skipped, or may never be accepted.
     static let gapTime = Duration.seconds(8)
 
     /// What is known about the checks of a member that is present.
@@ -16,7 +16,7 @@ struct StandingTracker {
         case sound
         /// It has not reported on them since it started or returned, or the version that it named has not arrived.
         case missing
-        /// The version that it named has arrived, but earlier ones have not. They may have failed or deleted an instance.
+        /// The version that it named has arrived, but others from its absence have not. They may have failed or deleted an instance.
         case incomplete
         /// It is running them again.
         case pending
@@ -40,10 +40,10 @@ struct StandingTracker {
         /// Its instances could be served when the period began, so they are last known ones. A doubt never brings others back.
         var isServed: Bool
         var until: Instant
-        /// When incomplete evidence starts to suffice; nil until there is some.
+        /// When the member is trusted despite missing versions. It is set when its evidence is first found incomplete.
         var gapDeadline: Instant?
 
-        /// Nil once the missing versions have had their time.
+        /// Returns nil once the deadline for the missing versions has passed.
         func awaitingGaps(now: Instant) -> Wait? {
             let deadline = gapDeadline ?? now + StandingTracker.gapTime
             return now < deadline ? Wait(doubt: doubt, isServed: isServed, until: until, gapDeadline: deadline) : nil

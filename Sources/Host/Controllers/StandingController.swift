@@ -10,6 +10,7 @@ final class StandingController: Controller {
     private(set) var evidence: CheckEvidence?
     private var tracker: StandingTracker
     private var facts = StandingTracker.Facts()
+    private var missed = MissedVersions()
     private var isTimerSet = false
     /// The last version of earlier processes, which may have stored results that some members have not received.
     private var inheritedVersion: UInt64 = 0
@@ -58,9 +59,9 @@ final class StandingController: Controller {
     func show(_ changes: MemberChanges, _ facts: StandingTracker.Facts, in context: any ControllerContext) {
         let wasAwaiting = tracker.awaitsEvidence(at: context.now)
         self.facts = facts
-        tracker.advance(to: context.now, facts, isThorough: false) { Self.evidence(of: $0, context) }
+        tracker.advance(to: context.now, facts, isThorough: false) { evidence(of: $0, context) }
         tracker.show(changes, now: context.now) {
-            Self.evidence(of: $0, context)
+            evidence(of: $0, context)
         } isRemoved: { record in
             context.records(of: .removal).contains { HostRemoval($0)?.covers(record) == true }
         }
@@ -78,12 +79,17 @@ final class StandingController: Controller {
     }
 
     private func advance(isThorough: Bool, in context: any ControllerContext) {
-        tracker.advance(to: context.now, facts, isThorough: isThorough) { Self.evidence(of: $0, context) }
+        tracker.advance(to: context.now, facts, isThorough: isThorough) { evidence(of: $0, context) }
         publish(in: context)
     }
 
     private func publish(in context: any ControllerContext) {
         let changes = tracker.takeChanges()
+        // unordered: each member has its own entry.
+        for (actor, host) in changes {
+            if host == nil || host?.standing == .trusted { missed.forget(actor) }
+            if host?.state.isPresent == false { missed.noteAbsence(of: actor, in: context.node.ledger) }
+        }
         if !changes.isEmpty { context.emit(.publishHosts(changes)) }
         storeDoubts(in: context)
         guard tracker.needsClock || isReportDue || storeRetry != nil, !isTimerSet else { return }
@@ -104,17 +110,17 @@ final class StandingController: Controller {
         }
     }
 
-    private static func evidence(of actor: ActorID, _ context: any ControllerContext) -> StandingTracker.Evidence {
+    private func evidence(of actor: ActorID, _ context: any ControllerContext) -> StandingTracker.Evidence {
         let node = context.node
-        guard let member = node.member(actor), !member.attributes.isEmpty else { return .missing }
-        guard member.attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
+        guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return .missing }
+        guard attributes.features.contains(.checkEvidence), context.settings.mutant != .evidenceIgnored else { return .sound }
         switch node.health(of: actor)?.health.checks {
         case nil: return .missing
         case .current(let version):
             // After a restart, the version may belong to any table, and wait here for a schema or for the end of a pause.
             guard version == 0 || node.ledger.isComplete(actor, version) || node.ledger[actor]?.partials[version]?.missing.isEmpty == true
             else { return .missing }
-            return node.lacksVersions(of: member, before: version) ? .incomplete : .sound
+            return missed.haveArrived(through: version, of: actor, life: attributes.life, in: node.ledger) ? .sound : .incomplete
         case .verifying: return .pending
         case .unpublished: return .unpublished
         }

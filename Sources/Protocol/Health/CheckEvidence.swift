@@ -1,6 +1,6 @@
 /// What an agent says about the results of its health checks in the service tables. It travels in health reports, so it needs no disk.
 package enum CheckEvidence: Hashable, Sendable {
-    /// They are up to date wherever this version of the agent is applied. 0 needs no version.
+    /// They are up to date wherever the agent's versions up to this one are applied. 0 needs no version.
     case current(version: UInt64)
     /// The agent has started with results that are too old, and is running those checks again.
     case verifying

@@ -14,18 +14,6 @@ package struct MissingVersionSummary: Hashable, Sendable {
 }
 
 extension Node {
-    /// Whether a member may have written a version before this one that has not arrived. Deferred versions count as arrived.
-    package func lacksVersions(of member: Member, before version: UInt64) -> Bool {
-        let actor = member.record.actor
-        let entry = ledger[actor] ?? LedgerEntry()
-        guard version > 1, entry.contiguous < version - 1 else { return false }
-        let lacking = entry.lacking(IntervalSet(1...version - 1))
-        guard let latest = lacking.max else { return false }
-        // A running process skips no numbers, so such a gap is real even if a peer on this side of a partition has it too.
-        if let floor = member.attributes.life?.floor, latest > floor { return true }
-        return !lacking.intersection(sync.absent.believing([member]).missing(entry, of: actor)).isEmpty
-    }
-
     /// O(actors with gaps).
     package var lack: MissingVersionSummary {
         var lack = MissingVersionSummary()

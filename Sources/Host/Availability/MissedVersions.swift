@@ -5,7 +5,8 @@ import PatinaProtocol
 /// Older gaps are ignored, because a writer skips numbers after a crash or a failed commit. `AbsentVersions` cannot tell the two kinds
 /// apart here: it assumes that a gap which a peer shares was skipped, but all hosts on one side of a partition share their gaps.
 struct MissedVersions {
-    /// The highest version that this node had of each member when its absence began.
+    /// The highest version that this node had of each member when its absence began. A forgotten member keeps its entry, as it does in the
+    /// ledger, because it may return with the same rows.
     private var heads: [ActorID: UInt64] = [:]
 
     /// A member that is lost again before it was trusted keeps its first head.

@@ -87,7 +87,7 @@ final class StandingController: Controller {
         let changes = tracker.takeChanges()
         // unordered: each member has its own entry.
         for (actor, host) in changes {
-            if host == nil || host?.standing == .trusted { missed.forget(actor) }
+            if host?.standing == .trusted { missed.forget(actor) }
             if host?.state.isPresent == false { missed.noteAbsence(of: actor, in: context.node.ledger) }
         }
         if !changes.isEmpty { context.emit(.publishHosts(changes)) }

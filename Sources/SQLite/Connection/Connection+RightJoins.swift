@@ -14,7 +14,8 @@ extension Connection {
     ) -> Int32 {
         if hasCompiledRightJoin { patina_sqlite3_disable_optimizations(handle, 0) }
         let code = sqlite3_prepare_v3(handle, text, Int32(clamping: count), flags, &statement, &tail)
-        // SQLite may recompile the join whenever it runs, so the optimization stays off between these calls.
+        // SQLite may recompile the join whenever it runs, so the optimization stays off between these calls. That also affects other
+        // statements that SQLite recompiles, such as those with `LIKE ?`.
         if hasCompiledRightJoin { patina_sqlite3_disable_optimizations(handle, Self.indexedExpressions) }
         guard code == SQLITE_OK, Self.misreadsRightJoins, let text, let end = tail,
             Self.hasRightJoin(UnsafeRawBufferPointer(start: text, count: end - text))

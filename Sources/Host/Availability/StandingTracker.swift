@@ -16,9 +16,9 @@ struct StandingTracker {
         case sound
         /// It has not reported on them since it started or returned, or the version that it named has not arrived.
         case missing
-        /// The version that it named has arrived, but others from its absence have not. They may have failed or deleted an instance.
+        /// The version that it named has arrived, but others from its absence have not. One of them may record a failed check.
         case incomplete
-        /// It is running them again.
+        /// It is running its checks again.
         case pending
         case unpublished
     }

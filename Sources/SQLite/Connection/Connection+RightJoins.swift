@@ -2,7 +2,7 @@ import CSQLite
 
 /// Works around a bug in SQLite's optimization `SQLITE_IndexedExpr`, which reads an expression or a virtual column from an index. For the
 /// unmatched rows of a right or full join, it reads the value of another row. Other statements keep the optimization, because it makes some
-/// of them 30 times faster.
+/// of them much faster.
 extension Connection {
     private static let indexedExpressions: UInt32 = 0x0100_0000
     /// The range ends at a version that is known to be correct. The bit is internal to SQLite, so it must not be set in unknown versions.

@@ -39,8 +39,9 @@ from support import Failure, Workspace, check, check_equal, run, time_limit, wai
 
 CONNECTIONS = int(os.environ.get("PATINA_LEAK_CONNECTIONS", "120"))
 TIME_LIMIT = 240 + CONNECTIONS // 5
-# Connections before the first count, so that caches and lazy state exist.
-WARM_UP = 24
+# Connections before the first count, so that caches and lazy state exist. A long run needs more of them: it also fills the allocator's
+# caches, and the agent opens another reader connection (350 KiB) when two reads first overlap. Together those exceed the tolerance.
+WARM_UP = max(24, CONNECTIONS // 20)
 # What pools and caches may still add. A leak in any one kind of connection exceeds the first three at the default number of connections.
 # The fourth is 26 bytes for each of 20,000.
 TOLERANCE = Usage(threads=6, descriptors=12, keys=4, heap_bytes=512 << 10)
@@ -214,7 +215,7 @@ def test_leaks_are_found(workspace: Workspace) -> None:
     with contextlib.ExitStack() as held:
 
         def connections(_: int) -> None:
-            for _ in range(WARM_UP):
+            for _ in range(2 * TOLERANCE.descriptors):
                 session = held.enter_context(connect(agent.pg_port))
                 session.sendall(STARTUP + QUERY)
                 read_until(session, b"SELECT 1\0")

@@ -110,7 +110,7 @@ extension Node {
             removalState.lost.strand(versions, of: writer)
         }
         guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps, let floor = membership.life(of: actor)?.floor else { return }
-        // A process skips no numbers above its floor.
+        // Above its floor, a process skips numbers only after a failed commit, so these gaps are taken for versions that exist.
         gaps.remove(0...floor)
         removalState.lost.strand(gaps, of: actor)
     }

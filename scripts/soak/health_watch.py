@@ -90,7 +90,7 @@ class HealthWatch(threading.Thread):
             log.seek(self.read.get(agent.name, 0))
             lines = log.read().rpartition(b"\n")[0]
         self.read[agent.name] = self.read.get(agent.name, 0) + len(lines)
-        logged = re.findall(r": trouble: (.*) kind=(\w+)", lines.decode(errors="replace"))
+        logged = re.findall(r": health problem: (.*) kind=(\w+)", lines.decode(errors="replace"))
         for text, kind in logged:
             self.begun[kind] = self.begun.get(kind, 0) + 1
             if not any(sign.kind == kind and sign.words in text for sign in self.signs(agent, asked)):
@@ -125,6 +125,8 @@ class HealthWatch(threading.Thread):
     def check_names(self, agent: Agent, sign: Sign, seconds: float) -> None:
         """The agent names what is wrong with it."""
         wait_until(lambda: self.names(agent, sign), seconds, f'{agent.name} says "{sign.words}"')
+        # Otherwise a reworded log message would turn off the check of the logs without notice.
+        wait_until(lambda: sign.kind in self.begun, seconds, f"a health problem of the kind {sign.kind} is found in a log")
 
     def check_ends(self, agent: Agent, sign: Sign, seconds: float) -> None:
         """The cause is gone, and so is what the agent named."""

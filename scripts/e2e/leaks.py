@@ -39,8 +39,8 @@ from support import Failure, Workspace, check, check_equal, run, time_limit, wai
 
 CONNECTIONS = int(os.environ.get("PATINA_LEAK_CONNECTIONS", "120"))
 TIME_LIMIT = 240 + CONNECTIONS // 5
-# Connections before the first count, so that caches and lazy state exist. A long run needs more of them: it also fills the allocator's
-# caches, and the agent opens another reader connection (350 KiB) when two reads first overlap. Together those exceed the tolerance.
+# Connections before the first count, so that caches and lazy state exist. A long run needs more, because the allocator's caches
+# fill slowly and the agent opens another reader connection (350 KiB) when reads first overlap.
 WARM_UP = max(24, CONNECTIONS // 20)
 # What pools and caches may still add. A leak in any one kind of connection exceeds the first three at the default number of connections.
 # The fourth is 26 bytes for each of 20,000.

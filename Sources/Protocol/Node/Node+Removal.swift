@@ -110,8 +110,10 @@ extension Node {
             removalState.lost.strand(versions, of: writer)
         }
         guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps, let floor = membership.life(of: actor)?.floor else { return }
-        // Above its floor, a process skips numbers only after a failed commit, so these gaps are taken for versions that exist.
+        // Above its floor, a process skips numbers only after a failed commit, which looks like a lost version, and in a leap.
         gaps.remove(0...floor)
+        // A clone may have used the first numbers of a leap, so the gap can be somewhat shorter.
+        for gap in gaps.ranges where gap.upperBound - gap.lowerBound >= Merge.leap / 2 { gaps.remove(gap) }
         removalState.lost.strand(gaps, of: actor)
     }
 

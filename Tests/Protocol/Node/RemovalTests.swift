@@ -146,6 +146,23 @@ extension TestCluster {
         #expect(absent.missing(ledger[actor] ?? LedgerEntry(), of: actor) == version)
     }
 
+    @Test("removal: a short gap of a dead writer is reported as lost, but its leap is not", arguments: [Merge.leap, Merge.leap - 100])
+    func leap(length: UInt64) {
+        let cluster = TestCluster.joined(3) { $0.attributes = $0.attributes.with(MemberLife(startedAt: 1, floor: 0, homeFloor: 0)) }
+        let first = cluster.transact(0)
+        cluster.members[0].store.floor = first + 2
+        let second = cluster.transact(0)
+        cluster.members[0].store.floor = second + length
+        cluster.transact(0)
+        cluster.run(for: .seconds(30))
+        cluster.crash(0)
+        cluster.run(for: .seconds(90))
+        for member in cluster.members[1...] {
+            #expect(member.node.lostVersions[Sample.actor(0)] == IntervalSet((first + 1)...(first + 2)))
+            #expect(member.node.lack.versions == 0)
+        }
+    }
+
     @Test("removal: a node writes off its own version when the only member that has it is gone, and fetches it if that member returns")
     func ownVersion() {
         let cluster = TestCluster.joined(3)

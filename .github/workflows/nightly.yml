@@ -21,7 +21,7 @@ jobs:
           echo "parts=$parts" >>"$GITHUB_OUTPUT"
 
   part:
-    name: ${{ matrix.part }} ${{ matrix.shard }}/${{ matrix.part == 'swarms' && 4 || 1 }}
+    name: ${{ matrix.part }} ${{ matrix.shard }}/${{ startsWith(matrix.part, 'swarm') && 4 || 1 }}
     needs: list
     runs-on: ubuntu-24.04
     timeout-minutes: 180
@@ -30,11 +30,14 @@ jobs:
       matrix:
         part: ${{ fromJSON(needs.list.outputs.parts) }}
         shard: [1]
-        # The swarms are spread over four jobs.
+        # Each part that takes --shard is spread over four jobs.
         include:
           - { part: swarms, shard: 2 }
           - { part: swarms, shard: 3 }
           - { part: swarms, shard: 4 }
+          - { part: swarm-all, shard: 2 }
+          - { part: swarm-all, shard: 3 }
+          - { part: swarm-all, shard: 4 }
     container:
       image: swift:6.3-bookworm
       # The tests create namespaces and mounts, and expect orphaned processes to be reaped.
@@ -55,7 +58,7 @@ jobs:
           PART: ${{ matrix.part }}
           SHARD: ${{ matrix.shard }}/4
           SEEDS: 2000
-        # Every run takes new swarm seeds. The other parts ignore these options.
+        # Every run takes new seeds. Only the swarms are sharded.
         run: make test-nightly ONLY="$PART" OPTIONS="--shard $SHARD --swarm-seeds $SEEDS --first-seed $((GITHUB_RUN_NUMBER * SEEDS))"
       - name: Keep the executable for merging the swarms
         if: ${{ !cancelled() && matrix.part == 'swarms' && matrix.shard == 1 }}
@@ -81,7 +84,7 @@ jobs:
         run: make deps-build
       - uses: actions/download-artifact@v8
         with:
-          pattern: swarms-*
+          pattern: swarm*
           path: runs
       - name: patina sim merge
         shell: bash
@@ -93,4 +96,5 @@ jobs:
           for folder in swarms-1/swarms/*/*; do
             swarms-1/patina sim merge swarms-{1..4}/"${folder#swarms-1/}/swarm.json" || status=1
           done
+          swarms-1/patina sim merge swarm-all-{1..4}/swarms/all/swarm.json || status=1
           exit "$status"

@@ -282,6 +282,17 @@ def test_nightly_targets(workspace: Workspace) -> None:
             check(f"$({name})" in rules, f"the target {target} does not read {name}")
 
 
+def test_nightly_shards(workspace: Workspace) -> None:
+    """The workflow passes --shard to every part. If a part uses it, the workflow must run the other shards and merge their reports."""
+    listed = run([sys.executable, workspace.root / "scripts/nightly/run.py", "--list", "--shard", "1/4"]).stdout
+    workflow = (workspace.root / ".github/workflows/nightly.yml").read_text()
+    sharded = [name for name, commands in re.findall(r"(?m)^(\S+): .*\n((?: .*\n)+)", listed) if "--shard 1/4" in commands]
+    check(sharded, f"no part is sharded:\n{listed}")
+    for name in sharded:
+        check_equal(re.findall(rf"part: {name}, shard: (\d+)", workflow), ["2", "3", "4"], f"the further shards of {name}")
+        check(f"sim merge {name}-{{1..4}}/" in workflow, f"the workflow does not merge the shards of {name}")
+
+
 def test_ci_counts(workspace: Workspace) -> None:
     """.ci/run adds up the results of Swift Testing and of this runner. A failed build and a run without tests count as failures."""
     output = """

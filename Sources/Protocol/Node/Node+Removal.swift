@@ -112,8 +112,8 @@ extension Node {
         guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps, let floor = membership.life(of: actor)?.floor else { return }
         // Above its floor, a process skips numbers only after a failed commit, which looks like a lost version, and in a leap.
         gaps.remove(0...floor)
-        // A clone may have used the first numbers of a leap, so the gap can be somewhat shorter.
-        for gap in gaps.ranges where gap.upperBound - gap.lowerBound >= Merge.leap / 2 { gaps.remove(gap) }
+        // Below a leap lie the numbers that a clone skipped when it started. What both wrote there is reissued under new numbers.
+        if let leap = gaps.ranges.last(where: LostVersions.isLeap) { gaps.remove(0...leap.upperBound) }
         removalState.lost.strand(gaps, of: actor)
     }
 

@@ -28,6 +28,9 @@ struct LostVersions: Sendable {
         if stranded.count < Self.strandedLimit || stranded[actor] != nil { stranded.insert(versions, of: actor) }
     }
 
+    /// Whether the writer must have skipped a gap in a leap. A clone may have used the first numbers, so it can be somewhat shorter.
+    static func isLeap(_ gap: ClosedRange<UInt64>) -> Bool { gap.upperBound - gap.lowerBound >= Merge.leap / 2 }
+
     /// The writers that `review` must be called for, in ascending order.
     func writers(_ absent: AbsentVersions, _ ledger: VersionLedger) -> [ActorID] {
         Set(absent.uncertainActors(beside: ledger) + absent.writtenOff.keys + stranded.keys + watches.keys).sorted()
@@ -61,7 +64,7 @@ struct LostVersions: Sendable {
         return found
     }
 
-    /// Updates the versions that are written off for an absent writer, and returns those that are new among them.
+    /// Updates the versions that are written off for an absent writer, and returns those that are new among them, except for leaps.
     ///
     /// - Parameters:
     ///   - missing: what counts as missing now.
@@ -82,7 +85,11 @@ struct LostVersions: Sendable {
         let found = watch(canJudge ? suspects : IntervalSet(), of: actor, progress: ledger.digest(of: actor), now: now)
         lost.insert(found)
         absent.writeOff(lost, of: actor)
-        return found
+        var reported = found
+        for gap in found.ranges where Self.isLeap(gap) { reported.remove(gap) }
+        reported.insert(found.intersection(known))
+        reported.insert(found.intersection(entry.unfinished))
+        return reported
     }
 
     /// Returns the versions once neither they nor `progress` have changed for `timeout`.

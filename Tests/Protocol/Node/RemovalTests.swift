@@ -146,21 +146,38 @@ extension TestCluster {
         #expect(absent.missing(ledger[actor] ?? LedgerEntry(), of: actor) == version)
     }
 
-    @Test("removal: a short gap of a dead writer is reported as lost, but its leap is not", arguments: [Merge.leap, Merge.leap - 100])
+    @Test("removal: only the gaps after a dead writer's leap are reported as lost", arguments: [Merge.leap, Merge.leap - 100])
     func leap(length: UInt64) {
         let cluster = TestCluster.joined(3) { $0.attributes = $0.attributes.with(MemberLife(startedAt: 1, floor: 0, homeFloor: 0)) }
-        let first = cluster.transact(0)
-        cluster.members[0].store.floor = first + 2
-        let second = cluster.transact(0)
-        cluster.members[0].store.floor = second + length
-        cluster.transact(0)
+        var last = cluster.transact(0)
+        // The first gap stands for the numbers that a clone skipped when it started.
+        for skipped in [4_000, length, 2] {
+            cluster.members[0].store.floor = last + skipped
+            last = cluster.transact(0)
+        }
         cluster.run(for: .seconds(30))
         cluster.crash(0)
         cluster.run(for: .seconds(90))
         for member in cluster.members[1...] {
-            #expect(member.node.lostVersions[Sample.actor(0)] == IntervalSet((first + 1)...(first + 2)))
+            #expect(member.node.lostVersions[Sample.actor(0)] == IntervalSet((last - 2)...(last - 1)))
             #expect(member.node.lack.versions == 0)
         }
+    }
+
+    @Test("removal: a leap that no peer has confirmed stops counting as missing, and only the known versions beside it are reported")
+    func unconfirmedLeap() {
+        let (actor, last) = (Sample.actor(1), Merge.leap)
+        var ledger = VersionLedger()
+        ledger.apply(.buffered(Sample.id(1, last, 0...1, of: 4)))
+        var (lost, absent) = (LostVersions(), AbsentVersions(own: Sample.actor(0)))
+        lost.strand(IntervalSet(1...2), of: actor)
+        let missing = absent.missing(ledger[actor] ?? LedgerEntry(), of: actor)
+        #expect(missing == IntervalSet(1...(last - 1)))
+        let reports = [0, 15_000, 40_000].map {
+            lost.review(actor, missing: missing, offered: IntervalSet(), canJudge: true, &absent, ledger, now: .at(milliseconds: $0))
+        }
+        #expect(reports.map { Array($0.ranges) } == [[], [1...2, last...last], []])
+        #expect(absent.missing(ledger[actor] ?? LedgerEntry(), of: actor).isEmpty)
     }
 
     @Test("removal: a node writes off its own version when the only member that has it is gone, and fetches it if that member returns")

@@ -1,4 +1,4 @@
-"""The parts of `make test-nightly`. Each builds what it needs, so it can run alone, and should take less than an hour."""
+"""The parts of `make test-nightly`. Each builds what it needs, so it can run alone. Most take less than an hour."""
 
 import dataclasses
 import pathlib
@@ -49,7 +49,7 @@ def e2e(*arguments: str, **environment: object) -> Command:
     return ["env", *variables, "python3", "scripts/e2e/run.py", "--patina", RELEASE, *arguments]
 
 
-# About an hour on two cores.
+# A seed takes 4 to 5 seconds on one 2 GHz core.
 ALL_FEATURES_SEEDS = 4_000
 
 

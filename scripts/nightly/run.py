@@ -23,8 +23,8 @@ from typing import IO
 
 from parts import INSTALL, ROOT, Command, Part, Settings, parts
 
-# For a command that hangs. It allows for a full build on a slow machine.
-COMMAND_SECONDS = 3 * 3_600
+# For a command that hangs. It allows for the longest swarm on a slow machine.
+COMMAND_SECONDS = 5 * 3_600
 # How long an interrupted command may take to stop its agents.
 GRACE_SECONDS = 60
 LOG_LINES_SHOWN = 30

@@ -112,7 +112,7 @@ extension Node {
         guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps, let floor = membership.life(of: actor)?.floor else { return }
         // Above its floor, a process skips numbers only after a failed commit, which looks like a lost version, and in a leap.
         gaps.remove(0...floor)
-        // Below a leap lie the numbers that a clone skipped when it started. What both wrote there is reissued under new numbers.
+        // A gap below a leap may be numbers that a clone skipped when it started, so it does not prove a loss.
         if let leap = gaps.ranges.last(where: LostVersions.isLeap) { gaps.remove(0...leap.upperBound) }
         removalState.lost.strand(gaps, of: actor)
     }

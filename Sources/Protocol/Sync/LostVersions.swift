@@ -28,7 +28,7 @@ struct LostVersions: Sendable {
         if stranded.count < Self.strandedLimit || stranded[actor] != nil { stranded.insert(versions, of: actor) }
     }
 
-    /// Whether the writer must have skipped a gap in a leap. A clone may have used the first numbers, so it can be somewhat shorter.
+    /// Whether a gap is so long that its numbers must have been skipped. A clone may have used the first numbers of a leap.
     static func isLeap(_ gap: ClosedRange<UInt64>) -> Bool { gap.upperBound - gap.lowerBound >= Merge.leap / 2 }
 
     /// The writers that `review` must be called for, in ascending order.

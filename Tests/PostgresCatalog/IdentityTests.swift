@@ -159,6 +159,15 @@ struct IdentityTests {
         #expect(Set(values.map { $0 / IdentityWidth.big.rangeSize }).count == 5)
     }
 
+    @Test(arguments: [true, false]) func aRollbackToBeforeTheFirstClaimDoesNotRepeatIt(_ restarts: Bool) throws {
+        let (disk, big) = (Disk(), sequence(.big))
+        let lost = try Disk().allocator(1).next(big)
+        let rolledBack = disk.allocator(1, salt: 1)
+        #expect(rolledBack.retireRanges(after: .recovered, at: 70) == .inTime)
+        let value = try (restarts ? disk.allocator(1, salt: 2) : rolledBack).next(big)
+        #expect(value / IdentityWidth.big.rangeSize != lost / IdentityWidth.big.rangeSize)
+    }
+
     @Test func aRestartAfterARestoreKeepsTheNewRange() throws {
         let (disk, big) = (Disk(), sequence(.big))
         _ = try disk.allocator(1).next(big)

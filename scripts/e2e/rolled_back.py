@@ -132,6 +132,16 @@ def test_rolled_back_host_reports_a_collision(workspace: Workspace) -> None:
     check(order(first, "later")[0] >= 2**30, "the host has kept its range")
 
 
+def run_without_the_port(host: Server, orders: int) -> None:
+    configuration = host.configuration.read_text()
+    host.configuration.write_text(re.sub(r"(?m)^\[+api\.pg\]+\n(?:[^\[\n].*\n|\n)*", "", configuration))
+    check("api.pg" not in host.configuration.read_text(), "the port is still configured")
+    Agent.start(host)
+    await_orders([host], orders)
+    host.terminate()
+    host.configuration.write_text(configuration)
+
+
 def test_run_without_the_port_does_not_hide_a_rollback(workspace: Workspace) -> None:
     """The first process after a rollback gets the lost rows back, but has no PostgreSQL port. The next one still leaves the range."""
     first, second = shop(workspace)
@@ -139,15 +149,25 @@ def test_run_without_the_port_does_not_hide_a_rollback(workspace: Workspace) -> 
     lost = order(first.start(), "lost")
     await_orders([second], 6)
     roll_back(first, files)
-    configuration = first.configuration.read_text()
-    first.configuration.write_text(re.sub(r"(?m)^\[+api\.pg\]+\n(?:[^\[\n].*\n|\n)*", "", configuration))
-    check("api.pg" not in first.configuration.read_text(), "the port is still configured")
-    Agent.start(first)
-    await_orders([first], 6)
-    first.terminate()
-    first.configuration.write_text(configuration)
+    run_without_the_port(first, orders=6)
     keys = order(first.start(), "new")
     check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")
+
+
+def test_rollback_to_before_the_first_key(workspace: Workspace) -> None:
+    """The same for files that have no range yet. Not even the key of a deleted row is used again, so there is nothing to report."""
+    first, second = shop(workspace)
+    await_orders([second], 1)
+    files = save(second)
+    lost = order(second.start(), "lost")
+    await_orders([first], 6)
+    execute(second.port, f"DELETE FROM orders WHERE id = {lost[-1]}")
+    await_orders([first], 5)
+    roll_back(second, files)
+    run_without_the_port(second, orders=5)
+    keys = order(second.start(), "new")
+    check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")
+    check(COLLISION not in status(second), status(second))
 
 
 def test_restart_does_not_hide_a_collision(workspace: Workspace) -> None:

@@ -128,6 +128,7 @@ package final class IdentityAllocator: Sendable {
         previousVersions =
             numbers.count == 3 && lines.first == Self.header(node)[...]
             ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
+        state.ranges.hasLostPast = previousVersions?.retiredAt ?? 0 > 0
         self.state = Mutex(state)
         (self.save, self.rangesChanged) = (save, rangesChanged)
     }
@@ -186,7 +187,10 @@ package final class IdentityAllocator: Sendable {
             _ = retireRanges(at: past.floor)
             return .restored
         }
-        if hasUnhandledLoss(past) { return retireRanges(after: .writtenOver, at: past.floor) }
+        if hasUnhandledLoss(past) {
+            // A process that saved no range has handed out no value.
+            return retireRanges(after: state.withLock { $0.savedRanges.isEmpty } ? .recovered : .writtenOver, at: past.floor)
+        }
         noteStart(past)
         return nil
     }
@@ -204,8 +208,10 @@ package final class IdentityAllocator: Sendable {
     package func keepRanges(with versions: VersionCount) {
         state.withLock { state in
             state.versions = versions
+            // Even a node without ranges may have lost some, unless this is its first start.
+            guard versions.floor > 0 || !state.ranges.own.isEmpty else { return }
             // After a failure, the first value of this process is saved with it.
-            if !state.ranges.own.isEmpty, versions != previousVersions { try? store(&state) }
+            if versions != previousVersions { try? store(&state) }
         }
     }
 
@@ -216,6 +222,8 @@ package final class IdentityAllocator: Sendable {
     package func retireRanges(at floor: UInt64) -> Bool {
         state.withLock { state in
             for index in state.ranges.own.indices { state.ranges.own[index].isRetired = true }
+            // A new database has no past, although it may find the file of an earlier one.
+            if floor > 0 { state.ranges.hasLostPast = true }
             (state.counters, state.versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
             state.generation += 1
             // After a failure, the next value is saved with the ranges before it is handed out.

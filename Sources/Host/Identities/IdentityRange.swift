@@ -68,6 +68,8 @@ struct IdentityRanges {
     let node: ActorID
     /// Whether the node was not told to join a cluster.
     var isFounder: Bool
+    /// The node has found that its files were not the newest. It may have had no range in them to retire.
+    var hasLostPast = false
     var own: [IdentityRange] = []
     var foreign: [IdentityRange] = []
     var otherNodes: [ActorID] = []
@@ -81,7 +83,7 @@ struct IdentityRanges {
     var randomClaims: [IdentityRange] = []
 
     /// A node that has lost part of its past may have claimed ranges in it. It must not repeat the choices that it made then.
-    private var choosesAtRandom: Bool { lineage != 0 || own.contains(where: \.isRetired) }
+    private var choosesAtRandom: Bool { hasLostPast || lineage != 0 || own.contains(where: \.isRetired) }
 
     /// A node that is a cluster of its own counts from 1 without gaps, as PostgreSQL does.
     var isAlone: Bool { isFounder && otherNodes.isEmpty && foreign.isEmpty }

@@ -30,7 +30,7 @@ final class AgentChecks {
         findings = AgentFindings(hostCount: hosts.count, clock: clock, referee: referee)
         (self.hosts, mayDiffer) = (hosts, scenario.hasAbsence(beyond: .tombstones))
         availability = AvailabilityChecker(findings, hosts: hosts)
-        (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts))
+        (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts, mayDiffer: mayDiffer))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
         migrations = MigrationChecker(findings, scenario: scenario, hosts: hosts)
         handovers = HandoverChecker(findings, hosts: hosts)

@@ -23,13 +23,17 @@ final class KeyChecker {
 
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
+    /// A host is away for longer than the tombstone retention, so others may refuse its versions.
+    private let mayDiffer: Bool
     private var writes: [String: [Write]] = [:]
     /// For each key, the last purge at which some host lacked one of its writes although that was older than half of the retention.
     private var lateAt: [String: Instant] = [:]
     /// The keys of which a commit failed, so that their history is not known. Never iterated.
     private var exempted: Set<String> = []
 
-    init(_ findings: AgentFindings, hosts: [SimulatedHost]) { (self.findings, self.hosts) = (findings, hosts) }
+    init(_ findings: AgentFindings, hosts: [SimulatedHost], mayDiffer: Bool) {
+        (self.findings, self.hosts, self.mayDiffer) = (findings, hosts, mayDiffer)
+    }
 
     /// The cells of a key's row; nil if it has none.
     func row(of key: String, in process: Process) throws(StoreError) -> [Value]? {
@@ -83,9 +87,20 @@ final class KeyChecker {
         guard !rivals.contains(where: { $0.createsRow || $0.latestTime >= last.time }) else { return }
         let detail = "node:\(host.index) has lost the put of \(key) at \(last.at), which no other write of that key beats"
         guard lateAt[key].map({ $0 > last.at - margin }) == true || rivals.contains(where: { last.at - $0.at > margin }) else {
-            return findings.violated(.keys, detail)
+            guard refusesReissue(of: last, at: host), someMemberHas(value, for: key) else { return findings.violated(.keys, detail) }
+            return findings.allow(.keys, ifReported: .differingRows, by: [host.index], since: findings.clock.now, detail)
         }
         findings.allow(.keys, ifReported: .purgedKeys, since: last.at, detail)
+    }
+
+    /// A cloned host reissues its puts in one version with its other writes. A host that refuses it has only the emptied original.
+    private func refusesReissue(of write: Write, at host: SimulatedHost) -> Bool {
+        guard mayDiffer, hosts.contains(where: { $0.clonedAt != nil }), let refused = host.process?.node.refusedWrites else { return false }
+        return refused.contains { $0.example.cause == .forgottenDeletion && $0.example.id.actor == write.version.actor }
+    }
+
+    private func someMemberHas(_ value: String, for key: String) -> Bool {
+        hosts.contains { !$0.isRemoved && $0.process.flatMap { try? row(of: key, in: $0) } == [.text(Array(value.utf8))] }
     }
 }
 

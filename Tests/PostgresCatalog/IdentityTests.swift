@@ -168,6 +168,13 @@ struct IdentityTests {
         #expect(value / IdentityWidth.big.rangeSize != lost / IdentityWidth.big.rangeSize)
     }
 
+    @Test func aNewDatabaseIgnoresTheFileOfARestoredOne() throws {
+        let disk = Disk()
+        _ = disk.allocator(1, lineage: 9).retireRanges(at: 70)
+        let new = disk.allocator(2, isFounder: true)
+        #expect(try !new.isOutdated && new.next(sequence(.big)) == 1)
+    }
+
     @Test func aRestartAfterARestoreKeepsTheNewRange() throws {
         let (disk, big) = (Disk(), sequence(.big))
         _ = try disk.allocator(1).next(big)

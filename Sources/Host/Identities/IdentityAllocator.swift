@@ -114,8 +114,9 @@ package final class IdentityAllocator: Sendable {
         save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
     ) {
         var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, lineage: lineage, salt: salt))
-        let lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
-        if lines.count >= 2, lines[0] == Self.header(node) {
+        var lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
+        if lines.first != Self.header(node)[...] { lines = [] }
+        if lines.count >= 2 {
             state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
             state.savedRanges = state.ranges.own
             for fields in lines.dropFirst(2).map({ $0.split(separator: " ") }) where fields.count == 2 {
@@ -125,9 +126,7 @@ package final class IdentityAllocator: Sendable {
         }
         isOutdated = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0" != "\(Self.lineagePrefix)\(lineage)"
         let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
-        previousVersions =
-            numbers.count == 3 && lines.first == Self.header(node)[...]
-            ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
+        previousVersions = numbers.count == 3 ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
         state.ranges.hasLostPast = previousVersions?.retiredAt ?? 0 > 0
         self.state = Mutex(state)
         (self.save, self.rangesChanged) = (save, rangesChanged)
@@ -222,8 +221,7 @@ package final class IdentityAllocator: Sendable {
     package func retireRanges(at floor: UInt64) -> Bool {
         state.withLock { state in
             for index in state.ranges.own.indices { state.ranges.own[index].isRetired = true }
-            // A new database has no past, although it may find the file of an earlier one.
-            if floor > 0 { state.ranges.hasLostPast = true }
+            state.ranges.hasLostPast = true
             (state.counters, state.versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
             state.generation += 1
             // After a failure, the next value is saved with the ranges before it is handed out.

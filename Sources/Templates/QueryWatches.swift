@@ -16,7 +16,7 @@ final class WatchingDatabase: TemplateDatabase {
     private let wakeup: TemplateSignal
     private var watches: [Statement: QueryWatch] = [:]
     private var used: Set<Statement> = []
-    /// Read at most once per rendering, when it first subscribes to a query.
+    /// Read before the first new subscription of a rendering, and after each.
     private var knownViews: BytewiseSet?
     /// The statements stay in memory with their watches, so they count against the budget of the rendering that runs them.
     private var statementCharges: [MemoryCharge] = []
@@ -71,8 +71,22 @@ final class WatchingDatabase: TemplateDatabase {
 
     /// Subscribes to the rows of a query and to their order. Returns a warning if the agent refuses either.
     private func watch(_ statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> String? {
+        let order = QueryOrder(statement)
+        let derived = order.statements(views: try views(within: budget))
+        let warning = try watch(statement, through: derived, within: budget)
+        // A view that was created in between was taken for a table. Unless that is ruled out, the next rendering subscribes again.
+        var isSuitable = false
+        defer { if !isSuitable { watches.removeValue(forKey: statement)?.stop() } }
+        knownViews = nil
+        isSuitable = order.statements(views: try views(within: budget)) == derived
+        if !isSuitable { wakeup.ring() }
+        return warning
+    }
+
+    /// Subscribes to the first derived statement that the agent accepts, or else to the query itself.
+    private func watch(_ statement: Statement, through choices: [Statement], within budget: ScriptBudget) throws(TemplateError) -> String? {
         var orderRefusal: TemplateError?
-        for derived in QueryOrder(statement).statements(views: try views(within: budget)) {
+        for derived in choices {
             orderRefusal = try subscribe(to: derived, for: statement, within: budget)
             if orderRefusal == nil { return nil }
         }

@@ -65,6 +65,8 @@ final class PendingJoin {
         case .failure(let error):
             cluster.findings.outcome.refusedJoins += 1
             cluster.note("`patina init join` failed: \(error)", at: host)
+        case .success where action.losesNothing && cluster.checker.lockedOut.contains(crypto.machine):
+            cluster.note("the new machine has its certificate from a revoked signer, so the old one stays", at: host)
         case .success(let grant):
             guard !action.losesNothing || simulation.othersHaveAll(of: host, host.lastLedger) else {
                 return schedule(at: simulation.now + Self.pollPause) { $0.finish(result) }

@@ -30,6 +30,8 @@ final class TrustChecker {
     var removed: [PublicKeyID] = []
     /// When each new machine began to join. Never iterated.
     var joinStarts: [PublicKeyID: Instant] = [:]
+    /// The new machines whose signer had missed its own revocation. The members must refuse them, until an operator joins them again.
+    private(set) var lockedOut: [PublicKeyID] = []
     private var signers: [(key: PublicKeyID, root: PublicKeyID, machine: PublicKeyID)] = []
     /// The machines that have run with an expired certificate.
     private var expired: [PublicKeyID] = []
@@ -108,6 +110,11 @@ final class TrustChecker {
         if isRenewal { findings.outcome.renewals += 1 }
         if mustEnforce(.key(certificate.key), issuer) {
             findings.violated(.revocations, "node:\(issuer.index) had stored the revocation of the key \(certificate.key), and signs it")
+        }
+        if !isRenewal, let start = joinStarts[certificate.key] {
+            lockedOut.removeAll { $0 == certificate.key }
+            let informed = hosts.filter { hasStored(.key(certificate.issuer), $0, by: start) }
+            if !informed.isEmpty, !informed.contains(where: { $0 === issuer }) { lockedOut.append(certificate.key) }
         }
         guard certificate.role == .signer, let owner else { return }
         let wasSigner = signers.contains { $0.machine == owner && !mustEnforce(.key($0.key), issuer) }

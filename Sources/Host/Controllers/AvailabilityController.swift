@@ -30,6 +30,8 @@ package final class AvailabilityController: Controller {
     private var hasLoggedCatchUp = false
     private var hasLoggedSchema = false
     private var isSchemaShared = false
+    /// Declarations have arrived that are not in force yet. Deferred versions may be waiting for those, and not for a lost one.
+    private var isSchemaChanging = false
 
     init(
         _ settings: HostSettings, _ database: OpenedDatabase, _ environment: HostEnvironment, network: UInt16, known: KnownHosts,
@@ -81,7 +83,7 @@ package final class AvailabilityController: Controller {
             roster.caughtUp(now: context.now)
         case .notified(.removal(.removedFromCluster)): break
         case .schemaChanged(let summary):
-            isSchemaShared = summary.isShared
+            (isSchemaShared, isSchemaChanging) = (summary.isShared, summary.isChanging)
             if readiness.isReady { return }
         case .prepared:
             // After a turn of the writer, its count of deferred versions includes the last merge.
@@ -168,7 +170,7 @@ package final class AvailabilityController: Controller {
                 isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
                 awaitsSchema: context.awaitsSchema,
                 withholdsRows: context.node.withheldWrites(at: now) != nil || isSchemaShared && context.node.refetchesOverflow,
-                isSchemaChangeLost: isSchemaShared && Self.defersOnlyAfterLosses(context.node))
+                isSchemaChangeLost: isSchemaShared && !isSchemaChanging && Self.defersOnlyAfterLosses(context.node))
             mustPrepare = readiness.advance(to: now, facts)
             announceReadiness(in: context)
         }

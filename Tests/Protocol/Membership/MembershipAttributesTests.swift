@@ -121,6 +121,24 @@ import Testing
         #expect(Self.know(cluster, Array(0..<20)))
     }
 
+    @Test("attributes: a member that returns without them causes one early comparison of the lists", arguments: [true, false])
+    func returnedWithoutAttributes(hasRestarted: Bool) {
+        let bench = Bench(attributes: MemberAttributes(host: "own", region: nil, features: .checkEvidence))
+        func compares() -> Bool {
+            bench.fire(.exchange(life: bench.machine.life), after: .seconds(5)).packets.contains {
+                if case .compare = $0.packet.body { true } else { false }
+            }
+        }
+        bench.meet(3)
+        bench.receive(.gossip, from: 2, attributes: Self.said(2))
+        bench.bury(2)
+        #expect(compares())
+        bench.receive(.gossip, from: 2, generation: hasRestarted ? 2 : 1, incarnation: 2)
+        #expect(bench.state(of: 2) == .alive)
+        #expect(compares() == hasRestarted)
+        #expect(!compares())
+    }
+
     @Test("attributes: they find their way around builds that know none", arguments: [(10, 24), (18, 25), (2, 26)] as [(Int, UInt64)])
     func mixture(earlier: Int, seed: UInt64) throws {
         // The bootstrap node, through which all join, is of an earlier build.

@@ -114,6 +114,8 @@ struct OracleRule {
         guard let reach else { return events }
         let forgotten = events.filter { deletion in
             guard deletion.length % 2 == 0 else { return false }
+            // Of two deletions with the same causal length, only the later one counts.
+            guard !events.contains(where: { $0.length == deletion.length && $0.written > deletion.written }) else { return false }
             let expiry = deletion.written + reach
             return events.contains { $0.length < deletion.length && $0.written > expiry && !isUpdate($0) }
         }

@@ -39,7 +39,8 @@ final class HandoverChecker {
         isLong[host.index] = false
         var ledgers = hosts.filter { $0 !== host }.compactMap(\.ledger)
         ledgers += ended.filter { $0.host != host.index && !knowsSuccessor(of: $0, host, in: cluster) }.map(\.ledger)
-        var missing = host.ledger?[host.identity]?.complete.subtracting(outcome.unconfirmed) ?? IntervalSet()
+        // An agent drains its writer before the handover. A simulated one may still be committing a version that its node has not seen.
+        var missing = host.believedLedger?[host.identity]?.complete.subtracting(outcome.unconfirmed) ?? IntervalSet()
         for ledger in ledgers { missing.remove(ledger[host.identity]?.complete ?? IntervalSet()) }
         guard !missing.isEmpty else { return }
         findings.violated(.handover, "node:\(host.index) stops without a warning about its versions \(missing), which no other host has")

@@ -13,6 +13,8 @@ final class ServiceChecker {
     static let bound = Duration.seconds(15)
     /// The bound does not end before a host has been in contact with the others, and has caught up, for this long.
     private static let recoveryBound = Duration.seconds(10)
+    /// How much later a returning host may be served if its peers cannot tell its skipped version numbers from missing versions.
+    private static let skippedNumbersTime = Duration.seconds(8)
     /// The time in which all hosts learn that another one has returned.
     private static let noticeTime = Duration.seconds(3)
 
@@ -108,6 +110,7 @@ final class ServiceChecker {
         guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
             isUpToDate(observer)
         else { return false }
+        if host !== observer, hasUnadvertisedGaps(host), !hasRecovered(host, before: now - Self.skippedNumbersTime) { return false }
         guard !isPast(state.awayAt) else { return hasRecovered(host, before: now) }
         // The instance must have been served when the restart began.
         let before = state.leftAt - Self.bound
@@ -116,6 +119,13 @@ final class ServiceChecker {
         let start = state.isLeaving ? state.starts[1] : state.starts[0]
         return isQuick && state.wasRecoveringAt <= state.leftAt - Self.recoveryBound && hasRecovered(observer, before: state.leftAt)
             && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
+    }
+
+    /// A process advertises only the numbers that it skipped when it started.
+    private func hasUnadvertisedGaps(_ host: SimulatedHost) -> Bool {
+        guard var gaps = host.ledger?[host.identity]?.gaps, let life = host.process?.store?.life else { return false }
+        if life.head < life.floor { gaps.remove((life.head + 1)...life.floor) }
+        return !gaps.isEmpty
     }
 
     /// Why an instance must not be served; nil if it may be.

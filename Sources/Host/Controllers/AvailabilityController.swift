@@ -30,8 +30,6 @@ package final class AvailabilityController: Controller {
     private var hasLoggedCatchUp = false
     private var hasLoggedSchema = false
     private var isSchemaShared = false
-    /// Declarations have arrived that are not in force yet. Deferred versions may be waiting for those, and not for a lost one.
-    private var isSchemaChanging = false
 
     init(
         _ settings: HostSettings, _ database: OpenedDatabase, _ environment: HostEnvironment, network: UInt16, known: KnownHosts,
@@ -83,7 +81,7 @@ package final class AvailabilityController: Controller {
             roster.caughtUp(now: context.now)
         case .notified(.removal(.removedFromCluster)): break
         case .schemaChanged(let summary):
-            (isSchemaShared, isSchemaChanging) = (summary.isShared, summary.isChanging)
+            isSchemaShared = summary.isShared
             if readiness.isReady { return }
         case .prepared:
             // After a turn of the writer, its count of deferred versions includes the last merge.
@@ -170,7 +168,7 @@ package final class AvailabilityController: Controller {
                 isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
                 awaitsSchema: context.awaitsSchema,
                 withholdsRows: context.node.withheldWrites(at: now) != nil || isSchemaShared && context.node.refetchesOverflow,
-                isSchemaChangeLost: isSchemaShared && !isSchemaChanging && Self.defersOnlyAfterLosses(context.node))
+                isSchemaChangeLost: isSchemaShared && Self.defersOnlyAfterLosses(context.node))
             mustPrepare = readiness.advance(to: now, facts)
             announceReadiness(in: context)
         }
@@ -185,7 +183,9 @@ package final class AvailabilityController: Controller {
     }
 
     private static func defersOnlyAfterLosses(_ node: Node) -> Bool {
-        node.ledger.scattered.allSatisfy { actor in
+        // The schema stands still during a snapshot transfer, so versions are deferred although their DDL has arrived.
+        guard !node.hasUnfinishedSnapshot else { return false }
+        return node.ledger.scattered.allSatisfy { actor in
             guard let entry = node.ledger[actor], let first = entry.deferred.min else { return true }
             return first - 1 > entry.contiguous && node.member(actor)?.state.isPresent != true
         }

@@ -5,7 +5,7 @@
 struct ExchangeSchedule: Sendable {
     private static let ticksPerPeriod = 6
 
-    /// A list was found to differ, or none has been compared yet.
+    /// A list was found to differ, none has been compared yet, or a member's attributes are missing.
     private var isUrgent = true
     private var ticks = 0
 

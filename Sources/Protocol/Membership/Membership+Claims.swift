@@ -85,10 +85,6 @@ extension Membership {
         }
         if previous != nil, wasPresent != isPresent { times.goneSince[claim.record.actor] = isPresent ? nil : now }
         renewAttributes(of: &entry, by: claim, isKnown: previous != nil, into: &outputs)
-        // A member that restarted during a partition has stopped introducing itself, and its services wait for its attributes.
-        if previous != nil, !wasPresent, isPresent, entry.attributes == 0, identity.attributes.features.contains(.checkEvidence) {
-            exchanges.hurry()
-        }
         entry.record = claim.record
         entry.incarnation = claim.incarnation
         entry.state = claim.state

@@ -106,6 +106,8 @@ extension Membership {
     mutating func exchange(now: Instant, into outputs: inout [Output]) {
         outputs.append(.schedule(.exchange(life: life), at: now + exchangeDelay()))
         isIntroducing = false
+        // A member that started during a partition has stopped introducing itself, and its services wait for its attributes.
+        if joinStorm.unknownMembers > 0, identity.attributes.features.contains(.checkEvidence) { exchanges.hurry() }
         let isChurning = hasBacklog || joinStorm.isLively(now)
         guard exchanges.tick(isChurning: isChurning), !chaos.point(.exchangeSkipped), let peer = pick(1).first else { return }
         exchanges.compared()

@@ -27,6 +27,9 @@ extension Node {
         return count == 0 ? nil : (count, since)
     }
 
+    /// Whether the node has begun to receive a snapshot, and has neither installed nor abandoned it.
+    package var hasUnfinishedSnapshot: Bool { sync.snapshotReceiver.isUnfinished }
+
     /// See `Sync.refetchesOverflow`.
     package var refetchesOverflow: Bool { sync.refetchesOverflow(ledger) }
 

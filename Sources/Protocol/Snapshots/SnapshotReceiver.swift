@@ -72,6 +72,9 @@ struct SnapshotReceiver: Sendable {
 
     var isIdle: Bool { if case .idle = phase { true } else { false } }
 
+    /// True also between the sessions of a transfer.
+    var isUnfinished: Bool { part != nil || excludesVersions }
+
     /// The member that the next session should be opened with.
     var sought: ActorID? { part?.sender.actor ?? detour?.sender }
 

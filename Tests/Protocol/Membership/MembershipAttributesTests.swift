@@ -121,7 +121,7 @@ import Testing
         #expect(Self.know(cluster, Array(0..<20)))
     }
 
-    @Test("attributes: a member that returns without them causes one early comparison of the lists", arguments: [true, false])
+    @Test("attributes: lists are compared early until those of a returning member are known", arguments: [true, false])
     func returnedWithoutAttributes(hasRestarted: Bool) {
         let bench = Bench(attributes: MemberAttributes(host: "own", region: nil, features: .checkEvidence))
         func compares() -> Bool {
@@ -130,12 +130,13 @@ import Testing
             }
         }
         bench.meet(3)
-        bench.receive(.gossip, from: 2, attributes: Self.said(2))
+        for number in 1...3 { bench.receive(.gossip, from: UInt64(number), attributes: Self.said(number)) }
         bench.bury(2)
         #expect(compares())
         bench.receive(.gossip, from: 2, generation: hasRestarted ? 2 : 1, incarnation: 2)
         #expect(bench.state(of: 2) == .alive)
-        #expect(compares() == hasRestarted)
+        for _ in 0..<2 { #expect(compares() == hasRestarted) }
+        bench.receive(.gossip, from: 2, generation: hasRestarted ? 2 : 1, incarnation: 2, attributes: Self.said(2))
         #expect(!compares())
     }
 

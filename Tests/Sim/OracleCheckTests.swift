@@ -49,9 +49,14 @@ import Testing
         #expect(noticed)
     }
 
-    @Test("oracle check: a row that was deleted twice is forgotten only after the later deletion", arguments: [125, 131] as [Int64])
-    func repeatedDeletion(insertedAt: Int64) {
-        let history: [(length: UInt64, written: Int64)] = [(1, 10), (2, 20), (2, 30), (1, insertedAt)]
+    @Test("oracle check: a row that was deleted twice is forgotten once both deletions have expired")
+    func repeatedDeletion() {
+        #expect(!exists(after: [(1, 10), (2, 20), (2, 30), (1, 125)]))
+        #expect(exists(after: [(1, 10), (2, 20), (2, 30), (1, 131)]))
+        #expect(exists(after: [(4, 30), (1, 300), (2, 310), (1, 600)]))
+    }
+
+    private func exists(after history: [(length: UInt64, written: Int64)]) -> Bool {
         let events = history.enumerated().map { writer, write in
             let row = OracleRowName(table: 0, key: [.integer(1)])
             var event = OracleEvent(row: row, writer: writer, version: 1, length: write.length, sentinel: 0, cells: [])
@@ -59,7 +64,7 @@ import Testing
             return event
         }
         let rule = OracleRule(ranks: [0, 1, 2, 3], mutation: nil, reach: 100)
-        #expect(rule.row(from: events[...], columns: 0).exists == (insertedAt == 131))
+        return rule.row(from: events[...], columns: 0).exists
     }
 
     @Test("oracle check: objects to a row that a foreign hand took away")

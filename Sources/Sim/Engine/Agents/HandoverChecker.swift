@@ -40,6 +40,7 @@ final class HandoverChecker {
         var ledgers = hosts.filter { $0 !== host }.compactMap(\.ledger)
         ledgers += ended.filter { $0.host != host.index && !knowsSuccessor(of: $0, host, in: cluster) }.map(\.ledger)
         // An agent drains its writer before the handover. A simulated one may still be committing a version that its node has not seen.
+        // `ledger-matches-store` finds a version that the node never sees.
         var missing = host.believedLedger?[host.identity]?.complete.subtracting(outcome.unconfirmed) ?? IntervalSet()
         for ledger in ledgers { missing.remove(ledger[host.identity]?.complete ?? IntervalSet()) }
         guard !missing.isEmpty else { return }

@@ -27,6 +27,8 @@ final class ServiceChecker {
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[String]: Instant] = [:]
+    /// The highest version that each observer had of each host when it last had to serve that host. Never iterated.
+    private var servedHeads: [[ActorID]: UInt64] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
         (self.findings, self.hosts, self.services, self.mayDiffer) = (findings, hosts, services, mayDiffer)
@@ -57,6 +59,7 @@ final class ServiceChecker {
                 violated(
                     .liveInstances, by: observer, about: missing, "\(what) the healthy instance of \(service) on node:\(missing.index)")
             }
+            for host in certain { servedHeads[[observer.identity, host.identity]] = observer.ledger?[host.identity]?.head }
             findings.outcome.liveInstances += UInt64(required.count)
             if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
             for host in hosts {
@@ -110,8 +113,9 @@ final class ServiceChecker {
         guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
             isUpToDate(observer)
         else { return false }
-        if host !== observer, hasUnadvertisedGaps(host), !hasRecovered(host, before: now - Self.skippedNumbersTime) { return false }
-        guard !isPast(state.awayAt) else { return hasRecovered(host, before: now) }
+        guard !isPast(state.awayAt) else {
+            return hasRecovered(host, before: hasNewSkips(host, for: observer) ? now - Self.skippedNumbersTime : now)
+        }
         // The instance must have been served when the restart began.
         let before = state.leftAt - Self.bound
         let limit = observer.settings.availability.restartTime
@@ -121,11 +125,11 @@ final class ServiceChecker {
             && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
     }
 
-    /// A process advertises only the numbers that it skipped when it started.
-    private func hasUnadvertisedGaps(_ host: SimulatedHost) -> Bool {
-        guard var gaps = host.ledger?[host.identity]?.gaps, let life = host.process?.store?.life else { return false }
+    /// Whether the host has skipped numbers since the observer last had to serve it, apart from those that its process advertises.
+    private func hasNewSkips(_ host: SimulatedHost, for observer: SimulatedHost) -> Bool {
+        guard host !== observer, var gaps = host.ledger?[host.identity]?.gaps, let life = host.process?.store?.life else { return false }
         if life.head < life.floor { gaps.remove((life.head + 1)...life.floor) }
-        return !gaps.isEmpty
+        return gaps.max ?? 0 > servedHeads[[observer.identity, host.identity]] ?? 0
     }
 
     /// Why an instance must not be served; nil if it may be.

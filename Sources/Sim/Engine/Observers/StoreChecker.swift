@@ -80,7 +80,8 @@ final class StoreChecker {
     func differingReplicas(losses: SchemaLosses) -> SimulationReport.CheckResult? {
         let (repaired, open) = (referee.metrics.repairedRows, referee.metrics.openRows)
         let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
-        guard repaired + open > 0, !isCorrupted else { return nil }
+        // After such an absence, rows may differ in ways that no audit can decide.
+        guard repaired > 0 || open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
             name: "replicas agree", valid: false, detail: "audits repaired \(repaired) rows and left \(open) that still differ")
     }

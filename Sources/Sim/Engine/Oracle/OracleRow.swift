@@ -119,8 +119,8 @@ struct OracleRule {
             let expiry = deletion.written + reach
             return events.contains { $0.length < deletion.length && $0.written > expiry && !isUpdate($0) }
         }
-        guard let last = forgotten.max(by: { $0.written < $1.written }) else { return events }
-        return events.filter { $0.length > last.length || $0.written > last.written + reach }[...]
+        guard !forgotten.isEmpty else { return events }
+        return events.filter { event in forgotten.allSatisfy { event.length > $0.length || event.written > $0.written + reach } }[...]
     }
 
     /// An update starts no new row, so it loses against a deletion however late it is (`Sources/Store/merge-rules.md`, "Tombstone GC").

@@ -27,7 +27,9 @@ package struct CAKey: Hashable, Sendable {
 
     /// Issues a signer's intermediate CA, which is valid as long as this root is.
     package func issueIntermediate(for publicKey: [UInt8], now: Int) throws -> DERCertificate {
-        try crypto.issue(.signer(publicKey: publicKey), by: self, now: now, end: limited(certificate.end, now: now))
+        // If it began now and the clock were ahead, the signer could issue nothing once the clock is corrected.
+        let start = min(now, max(0, certificate.start) + crypto.clockTolerance)
+        return try crypto.issue(.signer(publicKey: publicKey), by: self, now: start, end: limited(certificate.end, now: now))
     }
 
     /// Issues a certificate that a member can use as both server and client.

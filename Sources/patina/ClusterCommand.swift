@@ -43,7 +43,7 @@ struct ClusterAudit: ParsableCommand {
         discussion: """
             The agent repairs each of its rows that differs from the majority of members. Agents also run an audit every ten minutes.
 
-            The output is a JSON object. "open" lists the rows for which there is no majority, and "left" counts the rows that were not \
+            The output is a JSON object. "open" lists the rows that could not be repaired, and "left" counts the rows that were not \
             examined.
 
             Exit codes: 0 no differences remain; 1 otherwise.

@@ -212,6 +212,28 @@ def test_an_audit_mends_all_that_differs(workspace):
     check_equal(agents[1].client().scalar("SELECT count(*) FROM shared"), 200, "rows after the audit")
 
 
+def test_a_refused_repair_is_reported_until_the_row_is_corrected(workspace):
+    """A foreign trigger keeps the audit from restoring a row. The audit lists the row, and the health problem ends with the difference."""
+    agents = workspace.cluster(3)
+    damaged = agents[1]
+    agents[0].client().execute(["INSERT INTO shared (name, value) VALUES ('row', 7)", []])
+    for agent in agents:
+        wait_until(lambda agent=agent: agent.client().scalar("SELECT count(*) FROM shared") == 1, 20, "the row is everywhere")
+    trigger = "CREATE TRIGGER refuse BEFORE INSERT ON shared BEGIN SELECT RAISE(ABORT, 'refused'); END;"
+    run(["sqlite3", damaged.database, ".timeout 10000", ".dbconfig enable_trigger off", f"UPDATE shared SET value = 8; {trigger}"])
+
+    def is_reported():
+        return any("differ between nodes" in problem for problem in status(damaged)["problems"])
+
+    refused = json.loads(damaged.cli("cluster", "audit", expect=1).stdout)
+    wait_until(is_reported, 20, "the difference is a health problem")
+    run(["sqlite3", damaged.database, ".timeout 10000", "DROP TRIGGER refuse;"])
+    damaged.cli("cluster", "audit")
+    check_equal(damaged.client().scalar("SELECT value FROM shared"), 7, "the value after the second audit")
+    wait_until(lambda: not is_reported(), 20, "the health problem has ended")
+    check_equal((refused["not_mended"], [row["key"] for row in refused["open"]]), (1, ["row"]), "what the first audit found")
+
+
 def test_a_row_that_was_changed_past_the_agent_is_mended(workspace):
     """`sqlite3` changes a row and deletes another one behind the guards of one of three agents; an audit gives both back."""
     agents = workspace.cluster(3)

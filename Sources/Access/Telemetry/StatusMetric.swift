@@ -125,7 +125,7 @@ extension StatusMetric {
         $0.audit.elsewhere
     }
     static let auditLeft = StatusMetric("audit.left", .gauge, "divergent rows left for the next audit pass") { $0.audit.left }
-    static let auditOpen = StatusMetric("audit.open", .gauge, "divergent rows for which the correct value cannot be determined") {
+    static let auditOpen = StatusMetric("audit.open", .gauge, "divergent rows that the audit could not decide or repair") {
         UInt64($0.audit.unresolved.count)
     }
     static let diskFree = StatusMetric(

@@ -276,9 +276,9 @@ extension ClusterPage {
           ], groups, ({ table, column, reason }) => `${table} ${column} ${reason}`)
             : empty(waiting + refused > 0 ? sentence("Listing them timed out: use `patina debug db waiting`.")
               : "The local schema accepts all remote changes."));
-          const causes = { differs: "the correct value is unknown", dropped: "dropped on this host",
+          const causes = { differs: "the audit cannot repair it", dropped: "dropped on this host",
             forgotten: "possibly deleted long ago" };
-          const open = audit.open.length + audit.left + audit.not_mended;
+          const open = audit.open.length + audit.left;
           show("audit",
             h("dl", { class: "figures" },
               tile("Last pass", isKnown(audit.last_pass) ? ago(audit.last_pass) : "None yet"), tile("Passes", whole(audit.passes)),

@@ -285,6 +285,7 @@ struct Audit: Sendable {
             status.repaired += 1
         } else {
             status.refused += 1
+            status.add(decision.name)
         }
     }
 

@@ -1,16 +1,16 @@
 /// What audits, the row-by-row comparisons with other replicas, have found since the node started.
 public struct AuditStatus: Hashable, Sendable {
-    /// A row that differs between nodes, for which the audit cannot decide which is right.
+    /// A row that differs between nodes, and that the audit cannot decide or repair.
     public struct Finding: Hashable, Sendable {
         /// The table's name in lower case.
         public var table: String
         /// The packed primary key.
         public var key: [UInt8]
-        /// Why the audit cannot decide.
+        /// Why the row still differs.
         public internal(set) var cause = Cause.differs
 
         public enum Cause: String, Hashable, Sendable {
-            /// The row's values differ, and neither a majority nor the row's writer decides between them.
+            /// The row's values differ, and neither a majority nor the row's writer decides between them, or the store refused the repair.
             case differs
             /// Other nodes have data that this node lost when the table or a column was dropped and recreated here.
             case dropped
@@ -60,7 +60,7 @@ public struct AuditStatus: Hashable, Sendable {
     public internal(set) var elsewhere: UInt64 = 0
     /// A lower bound on the differing rows that the current or last pass could not investigate. The next pass retries them.
     public internal(set) var left: UInt64 = 0
-    /// The rows that the current or last pass could not decide.
+    /// The rows that the current or last pass could not decide or repair.
     public private(set) var unresolved: [Finding] = []
     private var found: [Finding] = []
 
@@ -75,9 +75,9 @@ public struct AuditStatus: Hashable, Sendable {
     /// Describes the findings that need an operator, and what to do about them; nil if there are none.
     public var openText: String? {
         var sentences: [String] = []
-        if refused > 0 || unresolved.contains(where: { $0.cause == .differs }) {
+        if unresolved.contains(where: { $0.cause == .differs }) {
             sentences.append(
-                "rows\(tables(.differs)) differ between nodes, and the audit cannot determine which values are right: list "
+                "rows\(tables(.differs)) differ between nodes, and the audit cannot repair them: list "
                     + "them with `patina cluster audit`, then write them again with the correct values")
         }
         if unresolved.contains(where: { $0.cause == .dropped }) {

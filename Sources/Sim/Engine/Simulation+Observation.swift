@@ -49,8 +49,9 @@ extension Simulation {
     func count(_ audit: AuditStatus) {
         referee.metrics.auditedRows += audit.rows
         referee.metrics.repairedRows += audit.repaired
+        referee.metrics.refusedRepairs += audit.refused
         // Other causes, such as dropped columns and expired tombstones, are expected.
-        referee.metrics.openRows += audit.refused + UInt64(audit.unresolved.count { $0.cause == .differs })
+        referee.metrics.openRows += UInt64(audit.unresolved.count { $0.cause == .differs })
     }
 
     package func finish() -> SimulationReport {

@@ -38,6 +38,8 @@ package struct RunMetrics {
     package var auditedRows: UInt64 = 0
     package var repairedRows: UInt64 = 0
     package var openRows: UInt64 = 0
+    /// Repairs that an audit decided and a store refused.
+    package var refusedRepairs: UInt64 = 0
     /// Times that a node merged a version of a paused table.
     package var mergedWhilePaused: UInt64 = 0
     /// Nil unless the scenario removes hosts or checks these metrics.

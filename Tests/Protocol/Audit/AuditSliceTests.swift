@@ -78,6 +78,17 @@ import Testing
         #expect((behind.audit.status.refused, behind.audit.status.left) == (10, 1))
     }
 
+    @Test("audit: a row that cannot be repaired is open until a pass no longer finds it")
+    func refusedRepair() {
+        var audit = pass(over: 3) { $0 != 1 }.audit
+        #expect(audit.status.unresolved.map(\.key) == [row(1).key])
+        audit.hurry(now: .zero)
+        let isWanted = audit.isWanted(now: .zero)
+        #expect(isWanted && audit.status.openText != nil)
+        audit.finishPass(now: .zero)
+        #expect(audit.status.openText == nil && audit.status.refused == 1)
+    }
+
     @Test("audit: uncertain rows are encoded after the other rows, where released builds do not read")
     func doubtsOnTheWire() throws {
         var answer = AuditAnswer()

@@ -78,12 +78,13 @@ final class StoreChecker {
     /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
     /// bug.
     func differingReplicas(losses: SchemaLosses) -> SimulationReport.CheckResult? {
-        let (repaired, open) = (referee.metrics.repairedRows, referee.metrics.openRows)
+        let (repaired, refused, open) = (referee.metrics.repairedRows, referee.metrics.refusedRepairs, referee.metrics.openRows)
         let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
         // After such an absence, rows may differ in ways that no audit can decide.
-        guard repaired > 0 || open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
+        guard repaired + refused > 0 || open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
-            name: "replicas agree", valid: false, detail: "audits repaired \(repaired) rows and left \(open) that still differ")
+            name: "replicas agree", valid: false,
+            detail: "audits repaired \(repaired) rows, failed \(refused) repairs, and left \(open) that still differ")
     }
 
     /// Marks checks that need SQLite as inconclusive if only light nodes could have answered them.

@@ -297,8 +297,8 @@ let package = Package(
             path: "Tests/Runtime",
             exclude: ["QUIC/aioquic_peer.py"], swiftSettings: strict),
         .testTarget(
-            name: "WebTests", dependencies: ["PatinaWeb", "PatinaIO", "PatinaLogging", "CNghttp2"], path: "Tests/Web", swiftSettings: strict
-        ),
+            name: "WebTests", dependencies: ["PatinaWeb", "PatinaIO", "PatinaLogging", "PatinaProtocol", "CNghttp2"], path: "Tests/Web",
+            swiftSettings: strict),
         .testTarget(
             name: "HTTPTests",
             dependencies: ["PatinaHTTP", "PatinaWeb", "PatinaAccess", "PatinaIO", "PatinaLogging", "PatinaJSON", "TestSupport"],

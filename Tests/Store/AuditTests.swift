@@ -160,6 +160,18 @@ import Testing
         }
     }
 
+    @Test("audit: a repair is outdated if its table was dropped after the vote")
+    func droppedMeanwhile() throws {
+        let harness = StoreHarness("audit-dropped-meanwhile")
+        let store = try harness.store(1, schema: Self.schemas[0])
+        defer { store.close() }
+        _ = try store.run("INSERT INTO t VALUES (1, 'one', 1)")
+        let present = try row(store, PackedKey.encode([.integer(1)]))
+        let task = AuditTask.repair(table: try survey(store).table, present: present.stamp, row: present)
+        _ = try store.applySchema([SchemaFile(path: "s", text: "DROP TABLE IF EXISTS t")], allowDestructive: true)
+        #expect(try audit(store, task) == .outdated)
+    }
+
     @Test("audit: what stands for a cell that was left out does not pass for the cell")
     func standIn() throws {
         let schema = Self.schemas[0]

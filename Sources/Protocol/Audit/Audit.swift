@@ -102,9 +102,8 @@ struct Audit: Sendable {
         slicesLeft = Self.slices
         hasVoted = false
         for index in suspects.indices { suspects[index].sessions += 1 }
-        let count = suspects.count
+        for suspect in suspects where suspect.sessions > Self.sessionLimit { status.postpone(table: suspect.table, key: suspect.row.key) }
         suspects.removeAll { $0.sessions > Self.sessionLimit }
-        status.left += UInt64(count - suspects.count)
     }
 
     mutating func end(_ session: SessionID) {
@@ -266,10 +265,7 @@ struct Audit: Sendable {
 
     /// Records the store's result for a decision. The result is nil if the store failed.
     mutating func settled(_ decision: Decision, _ result: AuditResult?) {
-        guard let result else {
-            status.left += 1
-            return
-        }
+        guard let result else { return status.postpone(table: decision.name.table, key: decision.name.key) }
         if case .unproven(let uncertainty) = result {
             noteUncertainty(decision.name.table)
             var name = decision.name

@@ -64,7 +64,7 @@ public struct AuditStatus: Hashable, Sendable {
     public private(set) var unresolved: [Finding] = []
     private var found: [Finding] = []
 
-    /// The maximum number of findings that are listed.
+    /// The maximum number of findings that are listed, apart from the first of each further cause.
     static let findingLimit = 64
 
     public init() {}
@@ -108,7 +108,19 @@ public struct AuditStatus: Hashable, Sendable {
     }
 
     mutating func add(_ finding: Finding) {
-        if found.count < Self.findingLimit, !found.contains(finding) { found.append(finding) }
-        if unresolved.count < Self.findingLimit, !unresolved.contains(finding) { unresolved.append(finding) }
+        Self.add(finding, to: &found)
+        Self.add(finding, to: &unresolved)
+    }
+
+    /// Leaves a differing row to the next pass. If it is open, it stays open, because nothing shows that it was corrected.
+    mutating func postpone(table: String, key: [UInt8]) {
+        left += 1
+        if let finding = unresolved.last(where: { $0.table === table && $0.key == key }) { add(finding) }
+    }
+
+    private static func add(_ finding: Finding, to findings: inout [Finding]) {
+        // Each cause has its own remedy, so a full list must not hide one.
+        let hasRoom = findings.count < findingLimit || !findings.contains { $0.cause == finding.cause }
+        if hasRoom, !findings.contains(finding) { findings.append(finding) }
     }
 }

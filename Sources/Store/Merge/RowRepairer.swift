@@ -14,7 +14,7 @@ struct RowRepairer {
     func repair(_ tableName: String, present: UInt64, _ wanted: AuditedRow, _ owner: some TransactionOwner) throws(StoreError)
         -> AuditResult
     {
-        guard let table = catalog.table(onWire: tableName) else { return .repaired("there is no table \(tableName)") }
+        guard let table = catalog.table(onWire: tableName) else { return .outdated }
         if table.isPaused || replica.pauses.resumed.containsBytewise(folded(table.wireID)) { return .outdated }
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the key does not fit the table") }
         let audited = AuditedTable(table)

@@ -89,6 +89,37 @@ import Testing
         #expect(audit.status.openText == nil && audit.status.refused == 1)
     }
 
+    @Test("audit: an open row stays open if the next pass cannot examine it", arguments: [true, false])
+    func openRowIsLeft(hasVotes: Bool) throws {
+        var audit = pass(over: 1) { _ in false }.audit
+        audit.hurry(now: .zero)
+        let isWanted = audit.isWanted(now: .zero)
+        audit.suspects = [Audit.Suspect(table: "t", shape: 1, row: AuditedRow(key: row(0).key, causalLength: 0, cells: [], sentinel: nil))]
+        if hasVotes {
+            audit.suspects[0].votes = [(Self.peer, row(0))]
+            let decisions = audit.decide(own: Self.own, others: 1) { _ in true }
+            // The store fails.
+            audit.settled(try #require(decisions.first), nil)
+        } else {
+            for session in 0...Audit.sessionLimit { audit.begin(SessionID(.node, UInt64(session))) }
+        }
+        audit.finishPass(now: .zero)
+        #expect(isWanted && audit.status.passes == 2 && audit.status.left == 1)
+        #expect(audit.status.unresolved.map(\.key) == [row(0).key])
+    }
+
+    @Test("audit: a full list of open rows does not hide a row that needs another remedy")
+    func fullList() {
+        var status = pass(over: 100) { _ in false }.audit.status
+        var dropped = AuditStatus.Finding(table: "u", key: row(0).key)
+        dropped.cause = .dropped
+        status.add(dropped)
+        dropped.key = row(1).key
+        status.add(dropped)
+        status.endPass(at: .zero)
+        #expect(status.unresolved.map(\.cause) == Array(repeating: .differs, count: AuditStatus.findingLimit) + [.dropped])
+    }
+
     @Test("audit: uncertain rows are encoded after the other rows, where released builds do not read")
     func doubtsOnTheWire() throws {
         var answer = AuditAnswer()

@@ -243,8 +243,11 @@ struct Audit: Sendable {
         let wanted = max(1, min(others, Self.voters))
         suspects.removeAll { suspect in
             guard suspect.votes.count + suspect.abstentions.count >= wanted else { return false }
-            // A voter has a version that this node lacks, which explains the difference.
-            guard suspect.votes.allSatisfy({ $0.row.marks.allSatisfy(knows) }) else { return true }
+            // A voter has a version that this node lacks, which may explain the difference.
+            guard suspect.votes.allSatisfy({ $0.row.marks.allSatisfy(knows) }) else {
+                status.keepOpen(table: suspect.table, key: suspect.row.key)
+                return true
+            }
             var name = AuditStatus.Finding(table: suspect.table, key: suspect.row.key)
             if !suspect.abstentions.isEmpty { uncertainTables.append(suspect.table) }
             switch suspect.verdict(own: own) {
@@ -273,7 +276,7 @@ struct Audit: Sendable {
             return status.add(name)
         }
         // If the row was written in the meantime, the decision no longer applies.
-        guard case .repaired(let reason) = result else { return }
+        guard case .repaired(let reason) = result else { return status.keepOpen(table: decision.name.table, key: decision.name.key) }
         if decision.isOpen {
             noteUncertainty(decision.name.table)
             status.add(decision.name)
@@ -348,7 +351,12 @@ extension Audit {
         switch (step, result) {
         case (.surveying, .survey(let survey?)):
             step = .asking(survey, nil)
-            return .askPeer(survey.question)
+            var question = survey.question
+            // A server that skips the table answers as if nothing differed. Any other returns a range whose digest is unknown.
+            if !question.ranges.isEmpty, status.unresolved.contains(where: { $0.table === survey.table }) {
+                question.ranges[0].digest = AuditRange.unknownDigest
+            }
+            return .askPeer(question)
         case (.surveying, .survey(nil)):
             finishPass(now: now)
             return .finish
@@ -375,6 +383,7 @@ extension Audit {
         switch step {
         case .asking(let survey, let answer?):
             guard !answer.ranges.isEmpty else {
+                status.keepOpen(table: survey.table)
                 passed(survey)
                 return .advance
             }

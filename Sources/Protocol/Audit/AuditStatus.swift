@@ -112,10 +112,15 @@ public struct AuditStatus: Hashable, Sendable {
         Self.add(finding, to: &unresolved)
     }
 
-    /// Leaves a differing row to the next pass. If it is open, it stays open, because nothing shows that it was corrected.
+    /// Carries the open rows of a table, or one of them, into this pass, which could not tell whether they were corrected.
+    mutating func keepOpen(table: String, key: [UInt8]? = nil) {
+        for finding in unresolved where finding.table === table && (key == nil || finding.key == key) { add(finding) }
+    }
+
+    /// Leaves a differing row to the next pass.
     mutating func postpone(table: String, key: [UInt8]) {
         left += 1
-        if let finding = unresolved.last(where: { $0.table === table && $0.key == key }) { add(finding) }
+        keepOpen(table: table, key: key)
     }
 
     private static func add(_ finding: Finding, to findings: inout [Finding]) {

@@ -89,23 +89,48 @@ import Testing
         #expect(audit.status.openText == nil && audit.status.refused == 1)
     }
 
-    @Test("audit: an open row stays open if the next pass cannot examine it", arguments: [true, false])
-    func openRowIsLeft(hasVotes: Bool) throws {
+    enum Obstacle: CaseIterable { case missingVotes, storeFailure, versionInFlight, localWrite }
+
+    @Test("audit: an open row stays open if the next pass cannot decide on it", arguments: Obstacle.allCases)
+    func openRowIsUndecided(obstacle: Obstacle) throws {
         var audit = pass(over: 1) { _ in false }.audit
         audit.hurry(now: .zero)
         let isWanted = audit.isWanted(now: .zero)
         audit.suspects = [Audit.Suspect(table: "t", shape: 1, row: AuditedRow(key: row(0).key, causalLength: 0, cells: [], sentinel: nil))]
-        if hasVotes {
-            audit.suspects[0].votes = [(Self.peer, row(0))]
-            let decisions = audit.decide(own: Self.own, others: 1) { _ in true }
-            // The store fails.
-            audit.settled(try #require(decisions.first), nil)
-        } else {
+        if obstacle == .missingVotes {
             for session in 0...Audit.sessionLimit { audit.begin(SessionID(.node, UInt64(session))) }
+        } else {
+            audit.suspects[0].votes = [(Self.peer, row(0))]
+            for decision in audit.decide(own: Self.own, others: 1, knows: { _ in obstacle != .versionInFlight }) {
+                audit.settled(decision, obstacle == .storeFailure ? nil : .outdated)
+            }
         }
         audit.finishPass(now: .zero)
-        #expect(isWanted && audit.status.passes == 2 && audit.status.left == 1)
+        #expect(isWanted && audit.status.passes == 2)
+        #expect(audit.status.left == ([.missingVotes, .storeFailure].contains(obstacle) ? 1 : 0))
         #expect(audit.status.unresolved.map(\.key) == [row(0).key])
+    }
+
+    @Test("audit: a corrected row is closed only by a server that compares its table", arguments: [true, false])
+    func skippedTable(isSkipped: Bool) {
+        var audit = pass(over: 1) { _ in false }.audit
+        audit.hurry(now: .zero)
+        let isWanted = audit.isWanted(now: .zero)
+        audit.begin(SessionID(.node, 1))
+        _ = audit.nextSlice()
+        let survey = AuditSurvey(table: "t", shape: 1, ranges: [AuditRange(after: nil, through: nil, digest: 1)], rows: 1)
+        guard isWanted, case .askPeer(let question) = audit.storeAnswered(.survey(survey), serial: 0, now: .zero) else {
+            Issue.record("the server is not asked")
+            return
+        }
+        var answer = AuditAnswer()
+        if !isSkipped, question.ranges != survey.ranges { answer.ranges = [.init(index: 0, rows: [row(0)], isCut: false)] }
+        audit.peerAnswered(answer)
+        if case .askStore(_, let serial) = audit.peerFinished(Self.peer) {
+            _ = audit.storeAnswered(.answer(answer), serial: serial, now: .zero)
+        }
+        audit.finishPass(now: .zero)
+        #expect(audit.status.passes == 2 && audit.status.unresolved.count == (isSkipped ? 1 : 0))
     }
 
     @Test("audit: a full list of open rows does not hide a row that needs another remedy")

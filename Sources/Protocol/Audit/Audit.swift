@@ -353,8 +353,9 @@ extension Audit {
             step = .asking(survey, nil)
             var question = survey.question
             // A server that skips the table answers as if nothing differed. Any other returns a range whose digest is unknown.
-            if !question.ranges.isEmpty, status.unresolved.contains(where: { $0.table === survey.table }) {
-                question.ranges[0].digest = AuditRange.unknownDigest
+            // It is the last range, so that its rows cannot crowd those that differ out of the answer.
+            if let last = question.ranges.indices.last, status.unresolved.contains(where: { $0.table === survey.table }) {
+                question.ranges[last].digest = AuditRange.unknownDigest
             }
             return .askPeer(question)
         case (.surveying, .survey(nil)):

@@ -118,13 +118,15 @@ import Testing
         let isWanted = audit.isWanted(now: .zero)
         audit.begin(SessionID(.node, 1))
         _ = audit.nextSlice()
-        let survey = AuditSurvey(table: "t", shape: 1, ranges: [AuditRange(after: nil, through: nil, digest: 1)], rows: 1)
+        let ranges = [AuditRange(after: nil, through: row(0).key, digest: 1), AuditRange(after: row(0).key, through: nil, digest: 2)]
+        let survey = AuditSurvey(table: "t", shape: 1, ranges: ranges, rows: 2)
         guard isWanted, case .askPeer(let question) = audit.storeAnswered(.survey(survey), serial: 0, now: .zero) else {
             Issue.record("the server is not asked")
             return
         }
+        #expect(question.ranges.map(\.digest) == [1, AuditRange.unknownDigest])
         var answer = AuditAnswer()
-        if !isSkipped, question.ranges != survey.ranges { answer.ranges = [.init(index: 0, rows: [row(0)], isCut: false)] }
+        if !isSkipped { answer.ranges = [.init(index: 1, rows: [row(1)], isCut: false)] }
         audit.peerAnswered(answer)
         if case .askStore(_, let serial) = audit.peerFinished(Self.peer) {
             _ = audit.storeAnswered(.answer(answer), serial: serial, now: .zero)

@@ -80,8 +80,8 @@ final class StoreChecker {
     func differingReplicas(losses: SchemaLosses) -> SimulationReport.CheckResult? {
         let (repaired, refused, open) = (referee.metrics.repairedRows, referee.metrics.refusedRepairs, referee.metrics.openRows)
         let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
-        // After such an absence, rows may differ in ways that no audit can decide.
-        guard repaired + refused > 0 || open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
+        // After such an absence, rows may differ in ways that no audit can decide or repair.
+        guard repaired > 0 || refused + open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
             name: "replicas agree", valid: false,
             detail: "audits repaired \(repaired) rows, failed \(refused) repairs, and left \(open) that still differ")

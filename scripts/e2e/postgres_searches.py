@@ -118,7 +118,8 @@ class SearchGenerator(Generator):
         start = self.random.choice(["DELETE FROM one a", f"UPDATE one a SET tz = {self.value('timestamptz')}, i4 = i4 + 1"])
         return f"{start} WHERE {self.condition('a')} RETURNING a.id, (SELECT count(*) FROM two b WHERE b.tz < a.tz)"
 
-    constant = projection = window = nested = selection
+    constant = projection = window = nested = computed_join = filtered_frame = selection
+    returned_expressions = change
 
 
 def other_times(text: str) -> list[str]:

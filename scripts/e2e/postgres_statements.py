@@ -18,6 +18,10 @@ TYPES = sorted({kind for _, kind, _ in COLUMNS})
 SORTABLE = [kind for kind in TYPES if kind != "json"]
 # Equal values of these types look the same, so it does not matter which one represents a group.
 GROUPABLE = ["int2", "int4", "int8", "bool", "text", "bytea", "uuid", "date", "time", "timestamp", "timestamptz", "inet", "int4[]"]
+FRAME_AGGREGATES = [
+    *((name, ["int4", "int8", "text", "date", "timestamptz"]) for name in ("min", "max")), ("bool_or", ["bool"]), ("bool_and", ["bool"]),
+    ("sum", ["int4", "int8"]), ("count", TYPES), ("array_agg", ["int4", "text"]),
+]
 TABLES = {"one": 8, "two": 5}
 ZONES = ["UTC", "UTC", "America/New_York", "Europe/Berlin"]
 HOLE = re.compile(r"<(=|safe )?([A-Za-z][a-z0-9]*(?:\[\])?)>")
@@ -164,6 +168,34 @@ class Generator:
         aggregate = self.expression("aggregate", "b", 1)
         return f"SELECT a.id, (SELECT {aggregate} FROM two b WHERE b.id <= a.id AND {self.condition('ab')}) FROM one a"
 
+    def computed_join(self) -> str:
+        """Joins equal values whose texts have different lengths."""
+        if self.chance(0.6):
+            left = self.random.choice(["a.price", "a.n", "a.i2::numeric"])
+            right = self.random.choice(["{} * 1.0", "{} + 0.000", "round({}, 4)", "round({})"]).format(left.replace("a.", "z."))
+        else:
+            left, right = self.random.choice([("a.c", "z.c::varchar"), ("a.c", "z.c::char(6)"), ("a.v", "z.v::char(9)"), ("a.v", "z.c")])
+        rows = f"FROM one z WHERE {self.condition('z') if self.chance(0.3) else 'true'}"
+        inner = self.random.choice([
+            f"SELECT z.id, {right} AS x {rows}", f"SELECT DISTINCT z.id, {right} AS x {rows}",
+            f"SELECT min(z.id) AS id, {right} AS x {rows} GROUP BY 2",
+            f"SELECT z.id, {right} AS x {rows} UNION SELECT -z.id, {right} FROM two z",
+        ])
+        join = self.random.choice(["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"])
+        return f"WITH b AS {self.random.choice(['', 'MATERIALIZED '])}({inner}) SELECT a.id, b.id FROM one a {join} b ON b.x = {left}"
+
+    def filtered_frame(self) -> str:
+        function, kinds = self.random.choice(FRAME_AGGREGATES)
+        call = f"{function}({self.expression(self.random.choice(kinds), 'a', 0)}) FILTER (WHERE {self.expression('bool', 'a', 1)})"
+        start = self.random.choice(["UNBOUNDED PRECEDING", "2 PRECEDING", "1 PRECEDING", "CURRENT ROW"])
+        end = self.random.choice(["CURRENT ROW", "1 FOLLOWING", "UNBOUNDED FOLLOWING"])
+        partition, unit = self.random.choice(["", "", "PARTITION BY a.ok "]), self.random.choice(["ROWS", "ROWS", "GROUPS"])
+        return f"SELECT a.id, {call} OVER ({partition}ORDER BY a.id {unit} BETWEEN {start} AND {end}) FROM one a"
+
+    def returned_expressions(self) -> str:
+        write = self.change().partition(" RETURNING ")[0]
+        return f"{write} RETURNING a.id, a.{self.random.choice(COLUMNS)[0]} IS NULL, {self.several('any', 'a')}"
+
     def change(self) -> str:
         self.changes = "one"
         name, kind, _ = self.random.choice(COLUMNS)
@@ -184,8 +216,9 @@ class Generator:
 
     def statement(self) -> Statement:
         forms = [self.constant, self.projection, self.selection, self.grouping, self.combination, self.window, self.nested, self.change]
+        forms += [self.computed_join, self.filtered_frame, self.returned_expressions]
         self.uses_parameters = self.chance(0.3)
-        sql = self.random.choices(forms, weights=[6, 6, 4, 3, 1, 1, 1, 3])[0]()
+        sql = self.random.choices(forms, weights=[6, 6, 4, 3, 1, 1, 1, 3, 1, 1, 1])[0]()
         # Some generated parts are not used, and every parameter must occur in the text.
         used = sorted({int(number) for number in re.findall(r"\$(\d+)::", sql)})
         sql = re.sub(r"\$(\d+)::", lambda found: f"${used.index(int(found[1])) + 1}::", sql)

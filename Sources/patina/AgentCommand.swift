@@ -3,6 +3,7 @@ import PatinaAgent
 import PatinaCommandLine
 import PatinaIO
 import PatinaLogging
+import PatinaSim
 
 /// The command `patina agent`.
 struct AgentCommand: ParsableCommand {
@@ -58,6 +59,7 @@ struct AgentCommand: ParsableCommand {
         }
         do {
             let log = try startLog(configuration)
+            if let note = BuildMode.timingNote { log.logger(label: "patina.agent").notice("\(note)") }
             if untilInputEnds { stopWhenInputEnds() }
             OrphanReaper.startMonitoring()
             var agent = Agent(configuration: configuration, log: log)

@@ -30,6 +30,7 @@ struct DevDemo: ParsableCommand {
         for line in DemonstrationTimes.table([partition, restart, live]).lines(indentation: 3) { Output.line(line) }
         Output.line("")
         Output.line("   partition-heal simulates 20 nodes with milliseconds of latency; restart-three simulates the three live agents.")
+        if let note = BuildMode.timingNote { Output.line("   For the live times: \(note).") }
         Output.flush()
     }
 

@@ -4,6 +4,7 @@ import PatinaCommandLine
 import PatinaIO
 import PatinaJSON
 import PatinaProtocol
+import PatinaSim
 
 /// The command `patina query`.
 struct Query: ParsableCommand {
@@ -47,7 +48,7 @@ struct Query: ParsableCommand {
         } catch {
             throw Failure(error)
         }
-        if statement.timer { format.remark("time: \(CellText.seconds(began.duration(to: clock.now)))s") }
+        if statement.timer { format.remark(timing: "time: \(CellText.seconds(began.duration(to: clock.now)))s") }
         Output.flush()
     }
 }
@@ -88,7 +89,7 @@ struct Execute: ParsableCommand {
             for notice in result.notices { Output.error("notice: \(VisibleText.escaped(notice))") }
             print(result)
         }
-        if statement.timer { format.remark("Run Time: real \(CellText.seconds(began.duration(to: clock.now)))") }
+        if statement.timer { format.remark(timing: "Run Time: real \(CellText.seconds(began.duration(to: clock.now)))") }
         Output.flush()
     }
 
@@ -110,6 +111,11 @@ struct Execute: ParsableCommand {
 extension FormatOptions {
     /// Prints a note after the rows. With JSON or CSV it goes to standard error.
     fileprivate func remark(_ text: String) { isChosen ? Output.error(text) : Output.line(text) }
+
+    fileprivate func remark(timing: String) {
+        remark(timing)
+        if let note = BuildMode.timingNote { Output.error(note) }
+    }
 }
 
 /// The arguments that `query` and `exec` share.

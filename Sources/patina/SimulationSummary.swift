@@ -44,6 +44,7 @@ enum SimulationSummary {
         } else {
             lines.append("simulated \(seconds(report.simulatedTime))\(speed(report)); trace hash \(report.traceHash)")
         }
+        if let note = BuildMode.timingNote { lines.append(note) }
         return lines + durability(report)
     }
 

@@ -157,7 +157,8 @@ enum SwarmSummary {
     static func line(_ progress: SwarmCommand.Progress) -> String {
         let seconds = max(0.001, progress.elapsed / .seconds(1))
         let rate = (Double(progress.done) / seconds * 10).rounded() / 10
-        return "\(progress.done) of \(progress.of) seeds, \(progress.failures) failed, \(rate) seeds/s"
+        let mode = BuildMode.isOptimised ? "" : " (unoptimised build)"
+        return "\(progress.done) of \(progress.of) seeds, \(progress.failures) failed, \(rate) seeds/s\(mode)"
     }
 
     static func print(_ report: SwarmReport, _ format: FormatOptions) throws {

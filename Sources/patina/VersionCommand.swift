@@ -5,6 +5,7 @@ import CSQLite
 import CZstd
 import PatinaCommandLine
 import PatinaJSON
+import PatinaSim
 
 /// `patina version`: identifies the build and the libraries that it has loaded, for bug reports and rollouts.
 struct VersionCommand: ParsableCommand {
@@ -21,11 +22,12 @@ struct VersionCommand: ParsableCommand {
         ].map { (name: String, version: UnsafePointer<CChar>?) in (name, version.map { String(cString: $0) } ?? "unknown") }
         format.print(report: [
             ("version", .string(Version.current)), ("commit", Version.commit.map { .string($0) } ?? .null),
-            ("libraries", .object(libraries.map { .init($0, .string($1)) })),
+            ("libraries", .object(libraries.map { .init($0, .string($1)) })), ("optimised", .boolean(BuildMode.isOptimised)),
         ]) {
             Output.line("patina \(Version.current)")
             Output.line("commit \(Version.commit ?? "unknown")")
             for (name, version) in libraries { Output.line("\(name) \(version)") }
+            if let note = BuildMode.timingNote { Output.line(note) }
         }
     }
 }

@@ -18,8 +18,12 @@ def test_version(workspace: Workspace) -> None:
     check(all(re.match(r"\d+\.\d+", number) for number in version["libraries"].values()), f"a library has no version: {version}")
     check(run([workspace.patina, "version"]).stdout.startswith(f"patina {version['version']}\ncommit "), "the plain output")
     agent = Agent(workspace, "agent").start()
-    build = version["version"] + (f"+{version['commit']}" if version["commit"] else "")
+    details = ".".join(filter(None, [version["commit"], not version["optimised"] and "unoptimised"]))
+    build = version["version"] + (f"+{details}" if details else "")
     wait_until(lambda: json.loads(agent.cli("status", "--json").stdout)["hosts"][0]["build"] == build, 20, f"the agent reports {build}")
+    simulated = run([workspace.patina, "sim", "run", workspace.root / "scenarios/smoke/restart-three.toml"], timeout=200).stdout
+    for text in (agent.cli("version").stdout, agent.log_text(), agent.cli("query", "--timer", "SELECT 1").stderr, simulated):
+        check_equal("unoptimised" in text, not version["optimised"], f"whether this names an unoptimised build: {text}")
 
 
 def test_missing_configuration(workspace: Workspace) -> None:

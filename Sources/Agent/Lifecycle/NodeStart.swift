@@ -22,6 +22,11 @@ let startRuntime: NodeStarter = { configuration, logger in
     if let warning = memory.warning { logger.warning("\(warning)") }
     QueryMemory.bound(to: memory.queryBytes, largestChange: memory.changeBytes)
     TemporaryFiles.bound(to: configuration.temporaryBytes)
+    if case let defects = try SQLiteDefect.present(), !defects.isEmpty {
+        let results = defects.map(\.summary).joined(separator: "; ")
+        let advice = "Install a Patina package, or build with `make release` on Debian, to get a current SQLite"
+        logger.warning("SQLite \(SQLiteLibrary.version) gives wrong results: \(results). \(advice)")
+    }
     var runtime = RuntimeConfiguration(
         location: .file(configuration.database.path),
         quic: QUICConfiguration(bind: configuration.gossip.bind, security: QUICSecurity(configuration.gossip.security)))

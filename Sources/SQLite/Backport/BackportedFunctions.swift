@@ -166,9 +166,9 @@ extension Connection {
     }
 
     /// The error of a failed compilation; nil if a missing function has just been registered and the caller should retry.
-    func compileError(_ code: Int32, text: @autoclosure () -> [UInt8], sql: String?) -> StoreError? {
+    func compileError(_ code: Int32, sql: String?) -> StoreError? {
         let (reported, error) = (errorMessage, self.error(code, sql: sql))
-        return BackportedFunctions.isMissing(reported) && addBackportedFunctions() ? nil : UnsupportedSyntax.explained(error, in: text())
+        return BackportedFunctions.isMissing(reported) && addBackportedFunctions() ? nil : NextVersionFunctions.explained(error)
     }
 }
 
@@ -179,8 +179,7 @@ extension PreparedStatement {
         if BackportedFunctions.isMissing(message), connection.addBackportedFunctions() {
             return .sqlite(code: StoreError.lateFunctionsCode, message: "the schema changed as the statement started: try again", sql: sql)
         }
-        guard message == "malformed JSON", let reason = UnsupportedSyntax.refusalOfJSON5(in: self) else { return error }
-        return .sqlite(code: code, message: "\(message): \(reason)", sql: sql)
+        return error
     }
 }
 

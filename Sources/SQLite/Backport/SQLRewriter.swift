@@ -14,7 +14,7 @@ package struct SQLRewriter {
     package private(set) var changes: [RewrittenCall] = []
 
     /// The deepest nesting of parentheses that is examined. The parser of an older SQLite accepts no more.
-    static let depthLimit = 100
+    private static let depthLimit = 100
 
     private struct Call {
         var function: String

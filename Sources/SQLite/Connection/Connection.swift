@@ -86,6 +86,7 @@ import PatinaCore
         handle = opened
         interrupter = Interrupter(opened)
         if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
+        SQLiteLibrary.setRealDigits(on: handle)
     }
 
     /// Opens a connection with SQLite's unmodified functions. Untrusted input can crash those, so the caller has to validate it first.
@@ -187,7 +188,7 @@ import PatinaCore
             }
         }
         guard code == SQLITE_OK else {
-            if let error = compileError(code, text: Array(sql.utf8), sql: sql) { throw error }
+            if let error = compileError(code, sql: sql) { throw error }
             return try prepare(sql, persistent: persistent)
         }
         return (statement.map { PreparedStatement($0, self) }, rest)
@@ -206,7 +207,7 @@ import PatinaCore
             return code
         }
         guard code == SQLITE_OK else {
-            if let error = compileError(code, text: Array(script[offset...]), sql: nil) { throw error }
+            if let error = compileError(code, sql: nil) { throw error }
             return try prepareNext(script, from: offset)
         }
         return (statement.map { PreparedStatement($0, self) }, end)

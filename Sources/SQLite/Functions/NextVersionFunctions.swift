@@ -6,6 +6,14 @@ package enum NextVersionFunctions {
     /// In cr-sqlite the first function also consumes the number. In Patina only a transaction with changes does.
     package static let names = ["crsql_next_db_version", "crsql_peek_next_db_version"]
 
+    /// Says why a reader lacks these functions. Other errors are returned unchanged.
+    static func explained(_ error: StoreError) -> StoreError {
+        guard case .sqlite(let code, let message, let sql) = error, names.contains(where: { folded(message) == "no such function: \($0)" })
+        else { return error }
+        let reason = "the next version is known only inside a transaction; crsql_db_version() returns the latest one"
+        return .sqlite(code: code, message: "\(message): \(reason)", sql: sql)
+    }
+
     /// Has an effect only on the writing connection. Returns false if memory ran out.
     package static func install(on connection: Connection) -> Bool {
         guard connection.nextVersion != nil else { return true }

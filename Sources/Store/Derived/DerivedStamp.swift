@@ -9,7 +9,7 @@ import PatinaCore
 /// earlier Patina builds ignore it, and may have run the database with any SQLite since.
 enum DerivedStamp {
     /// Raise this when a SQL function that Patina defines or replaces changes a result, or starts or stops raising an error.
-    static let functionRevision = 1
+    static let functionRevision = 2
     static let key = "derived-by"
 
     /// Compile options change results too (`SQLITE_LIKE_DOESNT_MATCH_BLOBS`), and the C library computes `pow` and `sin`.

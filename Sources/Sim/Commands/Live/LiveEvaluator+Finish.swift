@@ -65,6 +65,7 @@ extension LiveEvaluator {
         report.durability = scenario.durability
         NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
         var document = MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live)
+        if let note = BuildMode.timingNote { document.notes.append(note) }
         document.distributions += [
             .init(name: DistributionName.corrected(DistributionName.undisturbed), buckets: timings.corrected.buckets),
             .init(name: DistributionName.corrected(DistributionName.settled), buckets: recorder.settled(correctedByInterval)),

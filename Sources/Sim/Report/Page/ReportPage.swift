@@ -25,7 +25,8 @@ package struct ReportPage {
     package var html: String {
         let heading: Fragment = "<h1>\(report.scenario)</h1>\(Fragment.paragraph(scenario.about))"
         let end: Fragment = "<h2>This run</h2>\n\(facts)\(limits)<h2>Glossary</h2>\n\(Glossary.all)"
-        let parts = [heading, verdict, failures, commands, checks, faults, charts, numbers, chaos, end]
+        let notes: Fragment = "\(metrics.notes.map { Fragment.paragraph("Note: \($0).") })"
+        let parts = [heading, verdict, notes, failures, commands, checks, faults, charts, numbers, chaos, end]
         return Fragment.page(title: "\(report.scenario), seed \(report.seed)", parts).html
     }
 

@@ -9,6 +9,16 @@ SWIFT ?= swift
 export PATINA_COMMIT ?= $(shell [ -e .git ] && git describe --always --dirty --abbrev=8 --exclude='*' 2>/dev/null)
 DEBUG := .build/debug/patina
 RELEASE := .build/release/patina
+# The README's path. It links to the executable that `make demo`, `make release` or `make test` left last.
+PATINA := .build/bin/patina
+USE = mkdir -p $(dir $(PATINA)) && ln -sfn $(patsubst .build/%,../%,$(1)) $(PATINA)
+# SQLITE=system links the system's library even if it is too old. Every build compiles with the system's header, so a change only relinks.
+SQLITE := current
+SELECT_SQLITE := python3 scripts/packages/sqlite.py --use $(SQLITE) .build/sqlite
+# The chosen SQLite comes first in the search path, and the package manager relinks when its folder changes. See Package.swift.
+LIBRARY_PATHS := -Xlinker "-L$$(readlink .build/sqlite)" $$(pkg-config --cflags-only-I --libs-only-L \
+	sqlite3 gnutls libngtcp2 libnghttp2 libzstd | sed -E 's/(^| )-I/ -Xcc -I/g; s/(^| )-L/ -Xlinker -L/g')
+SWIFT_BUILD := env PATINA_LIBRARY_PATHS=1 $(SWIFT) build $(LIBRARY_PATHS)
 # What `swift test` runs. That would wait for a build that is under way.
 TESTS := .build/release/patinaPackageTests.xctest --testing-library swift-testing
 DEBUG_TESTS := $(subst release,debug,$(TESTS))
@@ -17,14 +27,18 @@ PLAIN := --no-color-diagnostics
 # Line tables are enough for backtraces. Full debug information and the default linker slow down the build.
 LINE_TABLES := -debug-info-format none -Xswiftc -gline-tables-only
 DEBUGGING := $(PLAIN) $(LINE_TABLES) -Xswiftc -use-ld=lld
+# The quickest build from scratch: whole modules, without optimisation or debug information.
+QUICK := -c release --scratch-path .build/quick $(PLAIN) -debug-info-format none -Xswiftc -Onone -Xswiftc -use-ld=lld
 # The same bytes in whatever folder they are built. It would show in the debug information, in the names of the compiler's cached C modules,
 # and in the hash by which the compiler tells an object that is up to date.
 ANYWHERE := -Xswiftc -file-prefix-map -Xswiftc "$(CURDIR)=." \
 	-Xswiftc -Xfrontend -Xswiftc -no-clang-module-breadcrumbs -Xswiftc -Xfrontend -Xswiftc -disable-incremental-llvm-codegen
 # The one build for the executable, the tests and the programs in Tests. Package.swift says what PATINA_OPTIMISED adds.
 OPTIMISED := -c release $(PLAIN) $(LINE_TABLES) $(ANYWHERE) -Xswiftc -enable-testing
-BUILD := PATINA_OPTIMISED=1 $(SWIFT) build $(OPTIMISED)
-RUN := PATINA_OPTIMISED=1 $(SWIFT) run $(OPTIMISED)
+BUILD := PATINA_OPTIMISED=1 $(SWIFT_BUILD) $(OPTIMISED)
+# For the builds that include the executable.
+BUILD_RELEASE := scripts/release-stamp.sh record env $(BUILD)
+RUN := PATINA_OPTIMISED=1 PATINA_LIBRARY_PATHS=1 $(SWIFT) run $(LIBRARY_PATHS) $(OPTIMISED)
 # Tests that wait for sockets, threads and processes. In one process with whole simulations, they would wait for its threads in vain.
 WAITING := ^(IO|Logging|Runtime|Web|HTTP|Client|Templates|Services|Consul|Agent|Live)Tests\.
 UNIT_TESTS := scripts/unit-tests.sh '$(WAITING)'
@@ -47,16 +61,22 @@ FORMATTED := Package.swift Sources Tests Benchmarks/Package.swift Benchmarks/Sou
 help: ## List the everyday targets, and the others in groups (ALL=1 describes those too)
 	@awk -v all="$(ALL)" -f scripts/help.awk Makefile
 
-demo: release ## Run one scenario simulated, then three live agents, and print both side by side
-	$(RELEASE) dev demo
+demo: deps-build ## Run a simulated and a live cluster, with a quick, unoptimised build unless the optimised one is up to date
+	@# The README uses psql next.
+	@command -v psql >/dev/null || scripts/install-dependencies.sh --for build postgresql-client
+	@if scripts/release-stamp.sh check; then $(call USE,$(RELEASE)); else \
+		echo 'make demo: building without optimisation; `make release` builds the executable for production'; \
+		$(SWIFT_BUILD) $(QUICK) --product patina; $(call USE,.build/quick/release/patina); fi
+	$(PATINA) dev demo
 
 release: deps-build ## Build the optimised executable, .build/release/patina
-	$(BUILD) --product patina
+	$(BUILD_RELEASE) --product patina
+	@$(call USE,$(RELEASE))
 
 test: deps ## Lint, and run the unit tests, the end-to-end tests and the tests of the client libraries
 	@mkdir -p .build && rm -f .build/phases.txt
 	@$(PHASE) lint $(MAKE) --no-print-directory lint
-	@$(PHASE) build env $(BUILD) --build-tests
+	@$(PHASE) build $(MAKE) --no-print-directory build-tests
 	@$(PHASE) 'unit tests' $(UNIT_TESTS) $(TESTS)
 	@$(PHASE) 'end-to-end and client tests' python3 scripts/e2e/run.py --patina $(RELEASE)
 	@echo && cat .build/phases.txt
@@ -65,7 +85,7 @@ check: deps ## Build and run some test targets for debugging (SUITE=Store or SUI
 	@[ -n "$(SUITE)" ] || { echo 'make check: name a folder of Tests, for example: make check SUITE=Store' >&2; exit 1; }
 	@for suite in $(subst $(COMMA), ,$(SUITE)); do grep -q "name: \"$${suite}Tests\"" Package.swift || \
 		{ echo "make check: Package.swift has no test target $${suite}Tests" >&2; exit 1; }; done
-	@PATINA_SUITE=$(SUITE) scripts/phase.sh build $(SWIFT) build $(DEBUGGING) --product patinaPackageTests
+	@PATINA_SUITE=$(SUITE) scripts/phase.sh build $(SWIFT_BUILD) $(DEBUGGING) --product patinaPackageTests
 	@scripts/phase.sh tests $(DEBUG_TESTS) $(if $(FILTER),--filter '$(FILTER)') \
 		$$(printf '%sTests.\n' $(subst $(COMMA), ,$(SUITE)) | grep -qE '$(WAITING)' && echo --no-parallel)
 
@@ -99,9 +119,11 @@ clean: ## Delete what was built, and the Python environments
 
 deps: ## Install missing Debian packages and the Python environment of the tests (nothing missing: no network)
 	@scripts/install-dependencies.sh
+	@$(SELECT_SQLITE)
 
 deps-build:
 	@scripts/install-dependencies.sh --for build
+	@$(SELECT_SQLITE)
 
 deps-nightly:
 	@scripts/install-dependencies.sh --for nightly
@@ -119,10 +141,11 @@ $(MKDOCS)/installed.txt: scripts/docs/requirements.txt
 	@cp $< $@
 
 build: deps ## Build everything for debugging
-	$(SWIFT) build $(DEBUGGING)
+	$(SWIFT_BUILD) $(DEBUGGING)
 
 build-tests: deps ## Build the tests, with the optimised modules of `make release`
-	$(BUILD) --build-tests
+	$(BUILD_RELEASE) --build-tests
+	@$(call USE,$(RELEASE))
 
 screenshots: deps-nightly release ## Regenerate the screenshots in docs/images
 	python3 scripts/screenshots/run.py --patina $(RELEASE)
@@ -133,7 +156,7 @@ unit: build-tests ## Run the unit tests alone
 	$(UNIT_TESTS) $(TESTS)
 
 e2e-debug: deps ## Run end-to-end tests against the debug executable, which builds much faster (ONLY=name picks some)
-	$(SWIFT) build $(DEBUGGING) --product patina
+	$(SWIFT_BUILD) $(DEBUGGING) --product patina
 	python3 scripts/e2e/run.py --patina $(DEBUG) $(ONLY)
 
 test-clients: deps release ## Check the client libraries, with agents that their tests start
@@ -146,20 +169,16 @@ budget: deps ## Compare what rows, events and requests cost with Tests/Budget/fi
 ##@ Long tests
 
 test-debug: deps ## Run the unit tests in the debug build, with its assertions
-	$(SWIFT) build $(DEBUGGING) --build-tests
+	$(SWIFT_BUILD) $(DEBUGGING) --build-tests
 	$(UNIT_TESTS) $(DEBUG_TESTS)
 
-# Their scripts need Python and git, which `release` does not install.
+# Their scripts need git, which `release` does not install.
 test-scale test-upgrade: deps
 
-test-packages: packages test-packaged-sqlite test-packaged-ngtcp2 ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
+test-packages: packages test-packaged-ngtcp2 ## Install, upgrade and purge them on hosts with bare Debians; run the archive and the image (PREVIOUS=commit; needs root)
 	@scripts/install-dependencies.sh --for packages mmdebstrap iproute2 lintian
 	@$(PACKAGE) --out .build-packages/again >/dev/null
 	@python3 scripts/installing/run.py --previous "$(or $(PREVIOUS),f7fdc83)" --again .build-packages/again $(OPTIONS)
-
-# LD_LIBRARY_PATH would also reach the sqlite3 program that the tests start, which refuses a library of another version.
-test-packaged-sqlite: build-tests deps-packages ## Run the store's tests with the SQLite of the archive and the image
-	library=$$(python3 scripts/packages/sqlite.py) && ld.so --library-path "$$library" $(TESTS) --filter '^StoreTests\.'
 
 test-packaged-ngtcp2: build-tests deps-packages ## Run the runtime's tests and the rule-breaking peer with the ngtcp2 of the packages
 	library=$$(python3 scripts/packages/ngtcp2.py) && export LD_LIBRARY_PATH="$$library" && \
@@ -242,6 +261,13 @@ test-exhaustive: build-tests ## Run all short histories of the merge, and measur
 test-migrations: deps ## Run 5,000 random histories of schema and data changes on 3 to 5 stores (CASES="100 1": how many, from which)
 	$(RUN) random-cases $(or $(CASES),5000) migrations
 
+test-first-run: deps ## Run `make demo` and the README's commands in a fresh clone on a bare Debian 12, and print their times; needs root
+	@scripts/install-dependencies.sh mmdebstrap
+	@python3 scripts/installing/first_run.py
+
+test-system-sqlite: ## Run the unit tests with the system's SQLite, which a plain `swift build` links
+	$(MAKE) --no-print-directory unit SQLITE=system
+
 test-debian13: ## Build on Debian 13, and run the tests of QUIC and of PostgreSQL's parser and a live scenario with its libraries
 	@scripts/install-dependencies.sh mmdebstrap
 	@scripts/test-debian13.sh
@@ -256,7 +282,7 @@ test-debian-unstable: deps ## Run the store's tests with the SQLite of Debian un
 CHECK = $(MAKE) --no-print-directory check
 
 fuzz: deps ## Look with libFuzzer for bytes that end, hang or swell whatever reads them: 10 million for all decoders together (RUNS=1000 ONLY="peers http")
-	PATINA_FUZZ=1 $(SWIFT) build $(PLAIN) -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \
+	PATINA_FUZZ=1 $(SWIFT_BUILD) $(PLAIN) -c release --product fuzz --scratch-path .build/fuzz -Xswiftc -enable-testing \
 		-Xswiftc -Xfrontend -Xswiftc -sanitize=fuzzer -Xlinker $(LIBFUZZER) -Xlinker -lstdc++
 	python3 scripts/fuzz/decoders.py --program .build/fuzz/release/fuzz --runs $(or $(RUNS),1250000) $(ONLY)
 
@@ -324,7 +350,7 @@ measure-why: release ## Ask `patina sim why` about every mutant, and print the t
 	python3 scripts/measure/why.py --patina $(RELEASE) $(OPTIONS) $(ONLY)
 
 bench-store: deps ## Measure the store beside plain SQLite, one JSON object a line (OPTIONS="--only write8 --rounds 3"; --instructions)
-	@$(SWIFT) build $(PLAIN) -c release --package-path Benchmarks --product StoreBenchmark >&2
+	@$(SWIFT_BUILD) $(PLAIN) -c release --package-path Benchmarks --product StoreBenchmark >&2
 	@Benchmarks/.build/release/StoreBenchmark $(OPTIONS)
 
 bench-store-beside: deps ## The same for this store and that of an earlier commit, in turn (PREVIOUS=commit, OPTIONS="--only write8,merge8")

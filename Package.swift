@@ -329,6 +329,11 @@ let package = Package(
     swiftLanguageModes: [.v6]
 )
 
+// The Makefile passes the search paths itself. The package manager would put the system's folder first, and so link the system's SQLite.
+if Context.environment["PATINA_LIBRARY_PATHS"] != nil {
+    package.targets = package.targets.map { $0.pkgConfig == nil ? $0 : .systemLibrary(name: $0.name, path: $0.path) }
+}
+
 // The Makefile's optimised build, which serves the executable and the tests. Packages that depend on this one get none of these flags.
 if Context.environment["PATINA_OPTIMISED"] != nil {
     // No request, write or simulated event spends its time in these, so they are optimised for size.

@@ -27,6 +27,7 @@ fi
 
 packages=(
     libsqlite3-dev                                              # the store
+    python3 dpkg-dev gcc                                        # build a newer SQLite from Debian's source package
     libngtcp2-dev libngtcp2-crypto-gnutls-dev libgnutls28-dev   # QUIC
     libnghttp2-dev                                              # HTTP/2
     libzstd-dev                                                 # compression
@@ -37,17 +38,16 @@ case $purpose in
 build) ;;
 packages)
     packages+=(
-        dpkg-dev xz-utils                                       # what packages depend on; Debian's sources
-        gcc autoconf automake libtool                           # GnuTLS, ngtcp2 and SQLite from their sources
+        autoconf automake libtool                               # GnuTLS and ngtcp2 from their sources
         umoci ca-certificates tzdata                            # the image
-        git python3 python3-venv                                # the time of the last commit; the scripts
+        git python3-venv                                        # the time of the last commit; the scripts
     )
     ;;
 tests | nightly)
     packages+=(
         sqlite3                                                 # a program that is not ours, in the store's tests
         git ca-certificates                                     # what the Swift package manager calls
-        curl python3 python3-venv                               # the end-to-end tests
+        curl python3-venv                                       # the end-to-end tests
         openssl libxxhash0                                      # judge certificates and hashes in the end-to-end tests
         strace                                                  # interrupts certificate renewals in the end-to-end tests
         iproute2 mount passwd                                   # make hosts of their own in the end-to-end tests

@@ -35,7 +35,7 @@ if [ -z "$(find "$root/made" -mtime -7 2>/dev/null)" ]; then
     "${become[@]}" touch "$root/made"
 fi
 
-make --no-print-directory build-tests
+make --no-print-directory build-tests SQLITE=system
 tests=$PWD/.build/release/patinaPackageTests.xctest
 toolchain=$(swift -print-target-info | sed -n 's|.*"runtimeResourcePath": "\(.*\)/lib/swift".*|\1|p')
 

@@ -81,7 +81,7 @@ jobs:
       - run: apt-get update -qq && apt-get install -y -qq --no-install-recommends ca-certificates git make
       - uses: actions/checkout@v7
       - name: Install the libraries of the executable
-        run: make deps-build
+        run: scripts/install-dependencies.sh --for build
       - uses: actions/download-artifact@v8
         with:
           pattern: swarm*

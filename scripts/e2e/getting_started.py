@@ -8,6 +8,8 @@ import os
 import re
 import signal
 import subprocess
+import time
+from collections.abc import Iterator
 
 from development import start_cluster, stop
 from doors import Lines
@@ -15,6 +17,15 @@ from harness import Workspace, check, check_equal, run, wait_until
 
 SECONDS = 600
 PAGES = "docs/getting-started"
+
+
+@contextlib.contextmanager
+def stopwatch(command: str) -> Iterator[None]:
+    """Prints the duration of a command for `make test-first-run`."""
+    began = time.monotonic()
+    yield
+    if os.environ.get("PATINA_PRINT_TIMES"):
+        print(f"{time.monotonic() - began:7.2f} s  {command}")
 
 
 class Reader:
@@ -35,7 +46,8 @@ class Reader:
 
     def start_cluster(self, command: str) -> subprocess.Popen[bytes]:
         check(command.startswith("patina dev cluster "), f"the page does not start with a cluster: {command}")
-        process, output, _ = start_cluster(self.workspace, *command.split()[3:])
+        with stopwatch(command):
+            process, output, _ = start_cluster(self.workspace, *command.split()[3:])
         # In the order of the agents, so that PORT1 belongs to node 1.
         self.ports = list(dict.fromkeys(re.findall(r"http://127\.0\.0\.1:(\d+)", output.read_text())))
         self.postgres_ports = re.findall(r"postgresql://127\.0\.0\.1:(\d+)", output.read_text())
@@ -48,7 +60,8 @@ class Reader:
     def run(self, command: str) -> str:
         """Returns the output. The command must succeed, unless a comment says that it fails."""
         expect = 1 if command.endswith("# fails") else 0
-        return run(self.arguments(command), self.workspace.directory, SECONDS, expect, self.environment).stdout
+        with stopwatch(command):
+            return run(self.arguments(command), self.workspace.directory, SECONDS, expect, self.environment).stdout
 
     def wait_for(self, command: str, text: str) -> None:
         """A node that has not synced yet makes the command fail, so a failure is retried too."""
@@ -57,7 +70,8 @@ class Reader:
             done = run(self.arguments(command), self.workspace.directory, SECONDS, None, self.environment)
             return done.returncode == 0 and text in done.stdout
 
-        wait_until(prints, 60, f"`{command}` succeeds and prints {text!r}", pause=0.1)
+        with stopwatch(command):
+            wait_until(prints, 60, f"`{command}` succeeds and prints {text!r}", pause=0.1)
 
 
 def test_readme(workspace: Workspace) -> None:

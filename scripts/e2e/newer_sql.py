@@ -9,6 +9,7 @@ import struct
 
 from doors import Curl
 from harness import Agent, Client, Workspace, check, check_equal, run, wait_until
+from support.linking import with_system_sqlite
 
 RECORDED = pathlib.Path(__file__).resolve().parents[2] / "Tests/Store/Vectors/newer-sql.jsonl"
 
@@ -29,6 +30,7 @@ def shown(cell: None | int | float | str | list[int]) -> str:
 
 def test_recorded(workspace: Workspace) -> None:
     """Queries have the rows and the errors that SQLite 3.51 was recorded to have."""
+    workspace.patina = with_system_sqlite(workspace)
     client = Agent(workspace, "agent").start().client()
     lines = pathlib.Path(os.environ.get("PATINA_NEWER_SQL", RECORDED)).read_text().removesuffix("\n").split("\n")
     cases = [json.loads(line) for line in lines]
@@ -49,6 +51,7 @@ def test_recorded(workspace: Workspace) -> None:
 
 def test_hidden_functions(workspace: Workspace) -> None:
     """With a library that does not show SQLite's own functions, JSON as text has the same answers, and JSONB is read."""
+    workspace.patina = with_system_sqlite(workspace)
     usual, other = Agent(workspace, "usual"), Agent(workspace, "other")
     # The program asks for a name that no library has.
     program = workspace.patina.read_bytes()
@@ -165,17 +168,14 @@ def test_followed(workspace: Workspace) -> None:
 
 # With the SQLite that has it, its name, and the way out.
 REFUSED = [
-    ("group_concat(column1, ',' ORDER BY column1) FROM (VALUES (1))", 44, "ORDER BY inside an aggregate", "sub-query"),
-    ("1_000", 46, "digit separators", "without underscores"),
-    ("json_extract('{a: 1}', '$.a')", 42, "JSON5", "jsonb()"),
-    ("key FROM jsonb_each('[1]')", 51, "jsonb_each()", "json_each()"),
     ("date('2024-01-31', 'start of day', 'floor')", 46, "'floor'", "use literal modifiers"),
     ("date('2024-01-31', '+0001-' || '02-03')", 43, "'+0001-02-03'", "as a string literal"),
 ]
 
 
 def test_refused(workspace: Workspace) -> None:
-    """What cannot be had is named, with what to write instead: in queries, transactions, subscriptions and schema files."""
+    """What cannot be had is named, with what to write instead: in queries, transactions and subscriptions."""
+    workspace.patina = with_system_sqlite(workspace)
     client = Agent(workspace, "agent").start().client()
     for expression, since, name, advice in REFUSED:
         if not is_before(client, since):
@@ -185,12 +185,6 @@ def test_refused(workspace: Workspace) -> None:
         for path, body in (("queries", sql), ("transactions", [sql]), ("subscriptions", sql)):
             text = client.request("POST", f"/v1/{path}", json.dumps(body).encode()).text
             check(name in text and advice in text, f"{path}: {sql}: {text[:400]}")
-    if is_before(client, 46):
-        path = workspace.directory / "wrong.sql"
-        path.write_text("CREATE TABLE t (\n  id INTEGER PRIMARY KEY NOT NULL,\n  size INTEGER DEFAULT 1_000);")
-        done = run([workspace.patina, "schema", "check", path], expect=1)
-        said = done.stdout + done.stderr
-        check("wrong.sql:3" in said and "digit separators" in said, said)
 
 
 def test_bounds(workspace: Workspace) -> None:

@@ -13,6 +13,7 @@ from typing import Any
 
 import shared_schema
 from harness import SCHEMA, Agent, Client, Workspace, check, check_equal, free_ports, run, wait_for_equal_dumps, wait_until
+from support.linking import shared_sqlite, with_system_sqlite
 
 POISON = "INSERT INTO rows (id, payload) VALUES (13, 'POISON')"
 POISONED_INDEX = "CREATE INDEX poisoned ON rows (cosh(id));"
@@ -32,6 +33,8 @@ class Victim(Agent):
         self.fault, self.waiting = self.directory / "fault", self.directory / "fault.waiting"
         self.fault.write_text(fault)
         self.environment = {"LD_PRELOAD": str(library), "PATINA_FAULT": str(self.fault), "SWIFT_BACKTRACE": "enable=no"}
+        self.patina = with_system_sqlite(workspace)
+        self.environment |= shared_sqlite(workspace)
 
     def status(self) -> dict[str, Any]:
         return self.client().request("GET", "/v1/status").json

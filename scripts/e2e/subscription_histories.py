@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from support import Agent, Skipped, Workspace, check, check_equal, nightly, wait_until
+from support.linking import with_system_sqlite
 
 SCHEMA = "CREATE TABLE s (id INTEGER NOT NULL PRIMARY KEY, port INTEGER);"
 QUERY = "SELECT * FROM s"
@@ -66,6 +67,7 @@ def test_missed_change(workspace: Workspace) -> None:
     """An audit sends and logs a change that is missed because SQLite reports an old integer as REAL."""
     if sqlite3.sqlite_version_info[:2] != (3, 40):
         raise Skipped("only SQLite 3.40 is known to misreport the value")
+    workspace.patina = with_system_sqlite(workspace)
     agent = Agent(workspace, "agent", schema="CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, g AS (1), r REAL, plain);").start()
     agent.may_repair_results = True
     agent.client().execute("INSERT INTO t (id, plain) VALUES (1, 2)")

@@ -95,7 +95,7 @@ def one_host(debian: Debian, work: pathlib.Path) -> None:
         host.shell(f"{PATINA} cluster members")
         check_equal(host.shell("systemd-analyze verify --man=no patina.service 2>&1"), "", "what systemd finds in the unit")
         check_equal(host.shell("dpkg --verify patina"), "", "files that differ from their checksums")
-        _check_ngtcp2(debian, host)
+        _check_libraries(debian, host)
 
         host.put("/etc/patina/schema/notes.sql", "CREATE TABLE notes (id INTEGER PRIMARY KEY NOT NULL, text TEXT);")
         host.shell(f"systemctl reload patina; {PATINA} exec \"INSERT INTO notes VALUES (1, 'kept')\"")
@@ -178,15 +178,15 @@ def _check_running(host: Host, name: str = "patina") -> None:
     check_equal([int(status[key], 16) for key in ("CapBnd", "NoNewPrivs", "Seccomp")], [0, 1, 2], "capabilities, NoNewPrivs and Seccomp")
 
 
-def _check_ngtcp2(debian: Debian, host: Host) -> None:
-    """On Debian 12 the package contains the pinned ngtcp2, and says so. On Debian 13 it uses the system's."""
+def _check_libraries(debian: Debian, host: Host) -> None:
+    """The package contains the pinned SQLite, and says so. It has the pinned ngtcp2 on Debian 12, and uses the system's on Debian 13."""
     report = host.shell("patina version --json")
-    if debian.release == 12:
-        check_pinned(report, ngtcp2=pins.NGTCP2)
-        name, version = pins.NGTCP2.source
-        check(f"{name} (= {version})" in host.shell("dpkg-query --show -f '${Built-Using}' patina"), "Built-Using lacks ngtcp2")
+    pinned = {"sqlite": pins.SQLITE} | ({"ngtcp2": pins.NGTCP2} if debian.release == 12 else {})
+    check_pinned(report, **pinned)
+    for name, version in (pin.source for pin in pinned.values()):
+        check(f"{name} (= {version})" in host.shell("dpkg-query --show -f '${Built-Using}' patina"), f"Built-Using lacks {name}")
         host.shell(f"grep -F '{name} {version}' /usr/share/doc/patina/linked-libraries")
-    else:
+    if debian.release != 12:
         host.shell(f"dpkg --compare-versions {json.loads(report)['libraries']['ngtcp2']} ge 1.11; ldd /usr/bin/patina | grep libngtcp2")
 
 

@@ -15,7 +15,7 @@ class Settings:
     # Run a tenth of the seeds, cases, inputs and minutes.
     tenth: bool = False
     # The commit of the last release, for the tests of compatibility.
-    previous: str = "c1130ce5"
+    previous: str = "b6794d96"
     # An executable of that commit, which saves building it.
     previous_patina: str | None = None
     # The seeds of each swarm, over all shards.
@@ -125,6 +125,8 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("discovery", "Five agents under deployments and faults serve exactly the live instances",
              [make("test-discovery", OPTIONS=f"--seconds {max(90, count(600))} --seed {settings.first_seed}")], needs_root=True,
              needs_program="micromamba"),
+        Part("first-run", "The README with the demo's quick build, on a bare system", [make("test-first-run")], needs_root=True),
+        Part("system-sqlite", "The unit tests with the system's SQLite", [make("test-system-sqlite")]),
         Part("debian13", "A build with the libraries of Debian 13", [make("test-debian13")], needs_root=True),
         Part("debian-unstable", "The store with the newest SQLite", [make("test-debian-unstable")], needs_root=True),
     ]

@@ -15,6 +15,7 @@ import manual
 import monitoring
 import ngtcp2
 import notices
+import sqlite
 from files import File, Folder, Link, Tree
 from system import ROOT, architecture, output, source_of
 
@@ -45,12 +46,13 @@ class Edition(NamedTuple):
 
 def make(edition: Edition, build: pathlib.Path, cache: pathlib.Path, work: pathlib.Path, destination: pathlib.Path) -> None:
     """Writes both packages. `work` is an empty folder."""
-    sources, terms = [source_of("libpg-query-dev")], notices.terms_of("libpg-query-dev")
-    archives: dict[str, pathlib.Path] = {}
+    database = sqlite.pinned_sqlite(cache)
+    sources, archives = [source_of("libpg-query-dev"), database.source], {"sqlite3": database.archive}
+    terms = notices.terms_of("libpg-query-dev") + notices.terms_of_pinned(database)
     # Debian 12's ngtcp2 is too old, and a host need not have the backports.
     if edition.release == 12:
         quic = ngtcp2.pinned_ngtcp2(cache)
-        sources, terms, archives = [*sources, quic.source], terms + notices.terms_of_pinned(quic), quic.archives
+        sources, terms, archives = [*sources, quic.source], terms + notices.terms_of_pinned(quic), archives | quic.archives
     executable = work / "patina"
     linking.link_shared(build, executable, archives)
 

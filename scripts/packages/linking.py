@@ -1,10 +1,14 @@
-"""The executables of the packages. Nothing is compiled again: each is another link of the objects that `make release` leaves."""
+"""The executables of the packages. Nothing is compiled again: each is another link of the objects that `make release` leaves.
+
+`linking.py BUILD EXECUTABLE` links one with the system's libraries only, for tests.
+"""
 
 import functools
 import json
 import pathlib
 import platform
 import re
+import sys
 
 from system import ROOT, PackagingError, Word, output
 
@@ -57,3 +61,7 @@ def _link(build: pathlib.Path, executable: pathlib.Path, options: list[Word], li
         # Swift finds its types by the bounds of their sections, to which nothing else refers.
         "-Wl,--gc-sections,-z,nostart-stop-gc", "-Wl,-z,relro,-z,now,--build-id=sha1,--strip-all")
     output(toolchain() / "bin/llvm-objcopy", "--remove-section=.comment", executable)
+
+
+if __name__ == "__main__":
+    link_shared(pathlib.Path(sys.argv[1]), pathlib.Path(sys.argv[2]), {})

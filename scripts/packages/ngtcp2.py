@@ -39,7 +39,9 @@ def pinned_ngtcp2(cache: pathlib.Path) -> Library:
     if not library.copyright.exists():
         print(f"building ngtcp2 {library.source.version} of Debian {pins.SUITE}, once", file=sys.stderr, flush=True)
         shutil.rmtree(folder, ignore_errors=True)
-        tree = pins.unpack(pins.NGTCP2, folder, cache)
+        description = pins.download(pins.NGTCP2, folder, cache)
+        pins.require(pins.NGTCP2, pins.describe(description))
+        tree = pins.extract(description, folder)
         _build(tree, library)
         shutil.copy(tree / "debian/copyright", library.copyright)
         shutil.rmtree(tree)

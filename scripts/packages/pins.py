@@ -1,12 +1,15 @@
-"""Source packages of Debian unstable in fixed versions, for libraries that a package contains and that the host cannot update."""
+"""Source packages of Debian unstable in fixed versions, for the libraries that are too old in Debian's releases."""
 
 import hashlib
 import pathlib
+import shutil
+import subprocess
 from typing import NamedTuple
 
 from system import PackagingError, Source, download_sources, output
 
 SUITE = "unstable"
+FILE = "scripts/packages/pins.py"
 
 
 class Pin(NamedTuple):
@@ -19,21 +22,40 @@ SQLITE = Pin(Source("sqlite3", "3.53.4-2"), "777dcd95dd918525202b89b02f9f1f1e3e1
 NGTCP2 = Pin(Source("ngtcp2", "1.24.0-1"), "c56d5e581d72e38173b9be02d69bca295653dbd24d24020534ce8790e04aa50c")
 
 
-def unpack(pin: Pin, folder: pathlib.Path, cache: pathlib.Path) -> pathlib.Path:
-    """Downloads the source package into `folder`, and returns its tree with Debian's patches applied."""
+def describe(description: pathlib.Path) -> Pin:
+    """The pin of a .dsc file."""
+    return Pin(Source(*description.stem.split("_")), hashlib.sha256(description.read_bytes()).hexdigest())
+
+
+def download(pin: Pin, folder: pathlib.Path, cache: pathlib.Path) -> pathlib.Path:
+    """Downloads the source package, or its successor if Debian has dropped it, and returns its .dsc file.
+
+    A successor is authenticated by the signature of Debian's archive alone.
+    """
     name, lists = pin.source.name, cache / f"lists-{SUITE}"
     try:
         download_sources([f"{name}={pin.source.version}"], folder, lists, SUITE)
     except PackagingError:
         # If the archive cannot be reached, this download fails too and reports that.
+        shutil.rmtree(folder)
         download_sources([name], folder, lists, SUITE)
     description = next(folder.glob("*.dsc"))
-    version, checksum = description.stem.partition("_")[2], hashlib.sha256(description.read_bytes()).hexdigest()
-    if version != pin.source.version:
+    found = describe(description)
+    if subprocess.run(["dpkg", "--compare-versions", found.source.version, "ge", pin.source.version]).returncode:
+        raise PackagingError(f"the Debian mirror is out of date: it has {name} {found.source.version}, not {pin.source.version}")
+    if found.source == pin.source and found != pin:
+        raise PackagingError(f"{description.name} has the SHA-256 checksum {found.checksum}, but {FILE} has {pin.checksum}")
+    return description
+
+
+def require(pin: Pin, found: Pin) -> None:
+    if found != pin:
         raise PackagingError(
-            f"Debian {SUITE} no longer has {name} {pin.source.version}. Put this in scripts/packages/pins.py and run "
-            f'`make test-packages`:\n    Pin(Source("{name}", "{version}"), "{checksum}")')
-    if checksum != pin.checksum:
-        raise PackagingError(f"{description.name} has the SHA-256 checksum {checksum}, but scripts/packages/pins.py has {pin.checksum}")
-    output("dpkg-source", "--extract", description, folder / "tree")
+            f"Debian {SUITE} no longer has {' '.join(pin.source)}. Put this in {FILE} and run "
+            f'`make test test-packages`:\n    Pin(Source("{found.source.name}", "{found.source.version}"), "{found.checksum}")')
+
+
+def extract(description: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
+    """Returns the source tree, with Debian's patches applied."""
+    output("dpkg-source", "--no-copy", "--extract", description, folder / "tree")
     return folder / "tree"

@@ -31,6 +31,13 @@ def architecture() -> str:
     return output("dpkg", "--print-architecture").strip()
 
 
+def is_debian() -> bool:
+    try:
+        return platform.freedesktop_os_release()["ID"] == "debian"
+    except OSError:
+        return False
+
+
 def debian_release() -> int:
     """The number of this machine's Debian."""
     facts = platform.freedesktop_os_release()
@@ -60,6 +67,20 @@ def archives() -> list[tuple[str, str]]:
     return found
 
 
+def _main_archive() -> str:
+    """The address of the archive with all suites. Security updates have an archive of their own, whose suite has a hyphen."""
+    try:
+        known = archives()
+    except PackagingError:
+        # A container image often has no package lists, so apt does not know the origin of its sources.
+        words = output("apt-get", "indextargets", "--no-release-info", "--format", "$(REPO_URI) $(RELEASE)", "Component: main").split()
+        known = [(address, suite) for address, suite in zip(words[::2], words[1::2], strict=True) if "/debian" in address]
+    for address, suite in known:
+        if "-" not in suite:
+            return address
+    raise PackagingError("apt knows no main archive of Debian on this machine: check its sources, and run apt-get update")
+
+
 def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Path, suite: str | None = None) -> None:
     """Fetches source packages, `NAME` or `NAME=VERSION`. apt checks their signatures, and keeps its lists in `lists`, not the machine's.
 
@@ -69,8 +90,7 @@ def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Pat
     folder.mkdir(parents=True, exist_ok=True)
     sources = lists.with_suffix(".list")
     keyring = "/usr/share/keyrings/debian-archive-keyring.gpg"
-    # Security updates have an archive of their own, which lacks other suites. Its suite has a hyphen.
-    places = archives() if suite is None else [(address, suite) for address, own in archives() if "-" not in own][:1]
+    places = archives() if suite is None else [(_main_archive(), suite)]
     sources.write_text("".join(f"deb-src [signed-by={keyring}] {address} {name} main\n" for address, name in places))
     options = [f"-oDir::Etc::SourceList={sources}", "-oDir::Etc::SourceParts=-", f"-oDir::State::Lists={lists}", f"-oDir::Cache={lists}"]
     output("apt-get", *options, "--error-on=any", "update")

@@ -1,0 +1,115 @@
+"""Statements whose results depend on the version of SQLite, over HTTP and the PostgreSQL port."""
+
+import json
+import sys
+
+from support import Agent, Skipped, check, check_equal, run, wait_until
+from support.linking import with_system_sqlite
+
+WARNING = "gives wrong results"
+
+
+class Database(Agent):
+    def __init__(self, workspace, name="agent", *peers):
+        super().__init__(workspace, name, peers)
+        self.edit(f'schema_paths = ["{self.directory}/schema.sql"]', 'schema = "shared"')
+        self.port = self.add_listener("api.pg", "addr")
+
+    def psql(self, *statements):
+        commands = [word for sql in statements for word in ("-c", sql)]
+        server = f"postgresql://app@127.0.0.1:{self.port}/patina"
+        return run(["psql", "-XAtqw", "-v", "ON_ERROR_STOP=1", *commands, server]).stdout.split()
+
+
+# Each case returns pairs of what it found and what is right.
+def joins(agent):
+    agent.psql(
+        "CREATE TABLE country (id int PRIMARY KEY, code char(3), name text)", "INSERT INTO country VALUES (1, 'DE', 'Germany')",
+        "CREATE TABLE shop (id int PRIMARY KEY, code varchar(3))", "INSERT INTO shop VALUES (1, 'DE')",
+        "CREATE TABLE invoices (id int PRIMARY KEY, total numeric(10,2))", "INSERT INTO invoices VALUES (1, 30), (2, 5)",
+        "CREATE TABLE payments (id int PRIMARY KEY, invoice int, amount numeric)", "INSERT INTO payments VALUES (1, 1, 10), (2, 1, 20)")
+    unpaid = """SELECT i.id FROM invoices i LEFT JOIN (SELECT invoice, sum(amount) AS paid FROM payments GROUP BY invoice) p
+        ON p.invoice = i.id AND p.paid = i.total WHERE p.invoice IS NULL"""
+    unused = "DELETE FROM country WHERE id IN (SELECT c.id FROM country c LEFT JOIN shop s USING (code) WHERE s.id IS NULL) RETURNING name"
+    return [
+        (agent.client().query("SELECT name FROM shop JOIN country ON country.code = shop.code COLLATE RTRIM"), [["Germany"]]),
+        (agent.psql("SELECT name FROM shop JOIN country USING (code)"), ["Germany"]), (agent.psql(unpaid), ["2"]), (agent.psql(unused), []),
+    ]
+
+
+def returning(agent):
+    agent.psql(
+        "CREATE TABLE jobs (id bigint PRIMARY KEY, name text, done_at timestamptz)",
+        "CREATE TABLE archive (id bigint PRIMARY KEY, state text)")
+    writes = [f"{sql} RETURNING done_at IS NULL, name = '7'" for sql in (
+        "INSERT INTO jobs (id, name) VALUES (1, '007')", "UPDATE jobs SET name = '07'",
+        "INSERT INTO jobs (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET name = '7.0'", "DELETE FROM jobs")]
+    archive = """WITH gone AS (DELETE FROM jobs RETURNING id, CASE WHEN done_at IS NULL THEN 'cancelled' ELSE 'done' END AS state)
+        INSERT INTO archive SELECT * FROM gone"""
+    return [
+        *((result["rows"], [[1, 0]]) for result in agent.client().execute(*writes)["results"]),
+        *((agent.psql(sql), ["t|f"]) for sql in writes),
+        (agent.psql("INSERT INTO jobs (id) VALUES (2)", archive, "SELECT state FROM archive"), ["cancelled"]),
+    ]
+
+
+def filtered_frames(agent):
+    agent.psql("CREATE TABLE m (id int PRIMARY KEY, v int, ok boolean)", "INSERT INTO m VALUES (1, 5, true), (2, 99, false), (3, 7, true)")
+    query = "SELECT {} FILTER (WHERE ok) OVER (ORDER BY id ROWS 1 PRECEDING) FROM m ORDER BY id".format
+    return [
+        (agent.client().query(query("max(v)")), [[5], [5], [7]]), (agent.psql(query("max(v)")), ["5", "5", "7"]),
+        (agent.psql(query("min(-v)")), ["-5", "-5", "-7"]), (agent.psql(query("bool_or(v > 9)")), ["f", "f", "f"]),
+    ]
+
+
+# By the word with which the agent's warning names them.
+CASES = {"joins": joins, "RETURNING": returning, "FILTER": filtered_frames}
+
+
+def test_right_results(workspace):
+    """Joins through a collation, expressions in RETURNING and FILTER in moving frames are right, and the agent has no warning."""
+    agent = Database(workspace).start()
+    wrong = [(name, found, right) for name, case in CASES.items() for found, right in case(agent) if found != right]
+    check_equal(wrong, [], "the wrong results")
+    check(WARNING not in agent.log_text(), agent.log_end())
+
+
+def test_system_library(workspace):
+    """With the system's SQLite, the agent's warning names exactly the cases that are wrong. With 3.40, each of their statements is."""
+    agent = Database(workspace)
+    agent.patina = with_system_sqlite(workspace)
+    is_oldest = agent.start().client().scalar("SELECT sqlite_version()").startswith("3.40.")
+    wait_until(lambda: "node is running" in agent.log_text(), 20, "the log has the start")
+    warning = "".join(line for line in agent.log_text().splitlines() if WARNING in line)
+    for name, case in CASES.items():
+        wrong = [found != right for found, right in case(agent)]
+        check_equal(name in warning, any(wrong), f"whether {warning!r} names {name}")
+        check(all(wrong) or not is_oldest, f"some statements of {name} do not show the defect: {wrong}")
+
+
+def test_reals_as_text(workspace):
+    """Hosts with different SQLite versions store the same text for a REAL, in a generated column and after a change of type."""
+    new = Database(workspace, "new").start()
+    old = Database(workspace, "old", new)
+    old.patina = with_system_sqlite(workspace)
+    if old.patina == new.patina:
+        raise Skipped("this build uses the system's SQLite")
+    workspace.wait_for_members([new, old.start()])
+
+    def change(sql):
+        wait_until(lambda: new.client().request("POST", "/v1/transactions", json.dumps([sql])).status == 200, 60, sql, pause=0.2)
+
+    change("CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, a REAL, b REAL, label TEXT AS (a || '') STORED)")
+    change("INSERT INTO t VALUES (1, 0.1 + 0.2, 1.0 / 3)")
+    change("ALTER TABLE t ALTER COLUMN b TYPE TEXT")
+    for agent in (new, old):
+        converted = "SELECT label, b FROM t WHERE typeof(b) = 'text'"
+        found = wait_until(lambda agent=agent, sql=converted: agent.cli("query", sql, expect=None).stdout, 60, "the conversion", pause=0.2)
+        check_equal(found.strip(), "0.3|0.333333333333333", f"the texts on {agent.name}")
+
+
+def test_backport(workspace):
+    """The tests of newer and of hostile SQL also pass with the system's SQLite, for which Patina supplies functions and guards."""
+    names = ["hostile_sql.", *(f"newer_sql.{name}" for name in ("schema", "followed", "bounds", "container_labels", "simulated"))]
+    runner = [sys.executable, workspace.root / "scripts/e2e/run.py", "--jobs", "1"]
+    run([*runner, "--patina", with_system_sqlite(workspace), *names], timeout=230)

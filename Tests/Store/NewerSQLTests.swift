@@ -27,9 +27,14 @@ struct NewerSQLTests {
     func versions() throws {
         let sql = "SELECT timediff(a, b), date(a, '+1 month', 'floor'), json_valid(a, 8) FROM json_each(a)"
         #expect(try rewritten(sql) != nil)
-        #expect(try rewritten(sql, isSchema: true, version: 3_046_001) == nil)
-        #expect(try rewritten("a AS (if(b, c))", isSchema: true, version: 3_046_001) == "a AS ((CASE WHEN (b) THEN ( c) END))")
-        #expect(try rewritten("SELECT if(a, b, c, d)", version: 3_051_001) == nil)
+        #expect(try rewritten(sql, version: 3_046_001) == nil)
+    }
+
+    @Test("newer SQL: no SQLite stores a call that makes the schema malformed to an older one", arguments: [3_046_001, 3_053_004])
+    func portableSchema(version: Int32) throws {
+        #expect(try rewritten("CHECK (json_valid(a, 8))", isSchema: true, version: version) == "CHECK (patina_json_valid(a, 8))")
+        #expect(try rewritten("a AS (iif(b, c))", isSchema: true, version: version) == "a AS ((CASE WHEN (b) THEN ( c) END))")
+        #expect(try rewritten("SELECT iif(b, c)", version: version)?.contains("CASE WHEN (b) THEN ( c) END") == true)
     }
 
     @Test("newer SQL: a connection gets the functions when it needs one, and JSON without JSONB goes straight to SQLite's own")

@@ -3,7 +3,9 @@ import PatinaCore
 
 /// Rewrites the calls in SQL text that an older SQLite lacks and that a user-defined function cannot emulate.
 ///
-/// - `if` and `iif` become CASE, which evaluates lazily. This is needed only before SQLite 3.49.
+/// - `if` and `iif` become CASE, which evaluates lazily, and `json_valid(x, flags)` in a schema becomes a helper. Both apply to every
+///   version: other programs open the file with the system's SQLite, to which a wrong number of arguments makes the schema malformed.
+///   Queries get the same CASE, so that they match an index.
 /// - The arguments of `timediff` are wrapped in `julianday`, because only SQLite knows a statement's current time and where it may be read.
 ///   This is needed only before SQLite 3.43.
 /// - The modifiers `'+0001-02-03'`, `'ceiling'` and `'floor'` become equivalents. This is needed only before SQLite 3.46.
@@ -41,7 +43,7 @@ package struct SQLRewriter {
     ///
     /// - Parameter version: SQLite's version number.
     package init?(_ sql: [UInt8], isSchema: Bool = false, version: Int32 = sqlite3_libversion_number()) throws(StoreError) {
-        guard version < 3_049_000, sql.withUnsafeBytes({ DateRewriter.mayCall($0) }) else { return nil }
+        guard sql.withUnsafeBytes({ DateRewriter.mayCall($0) }) else { return nil }
         (source, self.isSchema, self.version) = (sql, isSchema, version)
         guard try change(), !changes.isEmpty else { return nil }
     }
@@ -121,8 +123,7 @@ package struct SQLRewriter {
         var function = call.function
         switch function {
         case "if", "iif":
-            let isKnown = arguments.count == 3 && function == "iif" || arguments.count <= 3 && version >= 3_048_000
-            guard arguments.count >= 2, !isKnown else { return nil }
+            guard arguments.count >= 2, arguments.count != 3 || function == "if" else { return nil }
             let branches = stride(from: 1, to: arguments.count, by: 2).map { "WHEN (\(arguments[$0 - 1])) THEN (\(arguments[$0])) " }
             let otherwise = arguments.count % 2 == 1 ? "ELSE (\(arguments[arguments.count - 1])) " : ""
             return Array("(CASE \(branches.joined())\(otherwise)END)".utf8)
@@ -134,7 +135,7 @@ package struct SQLRewriter {
             if isSchema, !asksClock { return nil }
             arguments = arguments.map { "julianday(\($0))" }
         case "json_valid":
-            guard version < 3_045_000, isSchema, arguments.count == 2 else { return nil }
+            guard isSchema, arguments.count == 2 else { return nil }
             function = BackportedFunctions.validFunction
         case "json_each", "json_tree":
             guard version < 3_045_000, Self.literal(arguments[0]) == nil else { return nil }

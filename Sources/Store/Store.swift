@@ -95,7 +95,8 @@ public final class Store: TransactionOwner {
             try KeptFiles.prepareBeginning(of: path)
         }
         let connection = try Connection(
-            location, readOnly: false, userStatementLimit: options.scale.writerStatements, coalescesWALWrites: options.coalescesWALWrites)
+            location, readOnly: false, userStatementLimit: options.scale.writerStatements, coalescesWALWrites: options.coalescesWALWrites,
+            hasLookaside: options.scale.hasLookaside)
         let context = CaptureContext(
             connection: connection.handle, limits: options.limits, largestTransaction: options.largestTransaction)
         let isEmpty: Bool

@@ -10,7 +10,6 @@ struct DatabaseOpener {
 
     /// Sets up a fresh connection: journal, durability, caches.
     func configure(for location: StoreLocation) throws(StoreError) {
-        if !options.scale.hasLookaside { _ = patina_sqlite3_db_config_lookaside(connection.handle, 0, 0) }
         // This only affects a new database.
         if options.template == nil { try connection.execute("PRAGMA page_size = \(options.scale.pageBytes)") }
         switch location {

@@ -38,6 +38,7 @@ FILTERS = [
     "total IN ({3}, {4.50})", "ip = {10.0.0.7/32}", "net = {10.0.7.0/24}", "email LIKE {User11%}", "lower(email) LIKE {user11%}",
     "lower(email) = lower({USER7@example.com})", "lower(email) IN ({user7@example.com}, {x})", "length(email) = {17}",
     "email || 'x' = {User7@example.comx}", "score + 1 > {118}", "coalesce(score, 0) = {5}", "data ->> 'k' = {5}", "active AND score > {90}",
+    "born = {2000-01-09} OR (email = {User7@example.com} AND total > {1})",
 ]
 QUERIES = [f"SELECT id FROM users WHERE {condition}" for condition in FILTERS] + [
     *(f"SELECT * FROM users ORDER BY {key} LIMIT {{5}}" for key in ("created DESC", "seen", "seen DESC", "price DESC", "lower(email)")),
@@ -76,7 +77,8 @@ def plan(session: Session, query: str, has_parameters: bool = False) -> str:
 
 def uses_indexes(session: Session, query: str, has_parameters: bool = False) -> bool:
     """Whether SQLite neither sorts nor reads a whole table. A query with a limit and without a filter may walk an index."""
-    steps = [step for step in plan(session, query, has_parameters).splitlines() if not re.search("CONSTANT ROW|VIRTUAL TABLE", step)]
+    lines = plan(session, query, has_parameters).splitlines()
+    steps = [step for step in lines if not re.search("CONSTANT ROW|VALUES CLAUSE|VIRTUAL TABLE", step)]
     needed = r"USING .*(INDEX|KEY)" + (r".*\(.*\?" if "WHERE" in query else "") + (r".* AND at=\?" if "AND at =" in query else "")
     reads = [step for step in steps if re.search("SCAN|SEARCH", step)]
     return bool(reads) and all(re.search(needed, step) for step in reads) and not re.search("TEMP B-TREE|AUTOMATIC", str(steps))

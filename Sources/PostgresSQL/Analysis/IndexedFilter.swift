@@ -9,7 +9,7 @@ struct IndexedFilter {
     func rewrite(_ filter: Term) -> Term {
         let parts = filter.conjuncts
         let predicates = (parts.count > 1 ? [filter] + parts : parts).compactMap(translation.indexPredicate)
-        return IndexBounds.adding(to: Term.joining(predicates + parts.map(condition), with: "AND"))
+        return IndexBounds.adding(to: Term.joining(predicates + parts.map { condition($0) }, with: "AND"))
     }
 
     /// If the only link between two tables is an equality without an index, SQLite builds an automatic index on the stored values. That
@@ -23,15 +23,19 @@ struct IndexedFilter {
         return Term(sql: "(\(left.term) = \(right.term))")
     }
 
-    private func condition(_ term: Term) -> Term {
-        if term.isJoined(with: "AND") || term.isJoined(with: "OR") { return term.with(arguments: term.arguments.map(condition)) }
-        guard term.depths != nil, !term.traits.contains(.volatile) else { return term }
+    private func condition(_ term: Term, isAlternative: Bool = false) -> Term {
+        if term.isJoined(with: "AND") || term.isJoined(with: "OR") {
+            return term.with(arguments: term.arguments.map { condition($0, isAlternative: isAlternative || term.isJoined(with: "OR")) })
+        }
+        // SQLite 3.53 uses no index for an OR that contains a COLLATE clause outside of a subquery.
+        let test = isAlternative && term.traits == .collation ? Term(sql: "(SELECT \(term))") : term
+        guard term.depths != nil, !term.traits.contains(.volatile) else { return test }
         if let name = term.nativeOperator, name != "<>", let operands = translation.indexedOperands(of: term) {
             let search = Term(sql: "(\(operands[0]) \(name) \(operands[1]))")
             // The index of a column that is compared with an expression may be the better one.
-            return term.arguments.contains { $0.column?.stored?.isStoredAsIs == true } ? Term.joining([search, term], with: "AND") : search
+            return term.arguments.contains { $0.column?.stored?.isStoredAsIs == true } ? Term.joining([search, test], with: "AND") : search
         }
-        return Term.joining(prefixRange(term) + enclosingRange(term) + flagTests(term) + [term], with: "AND")
+        return Term.joining(prefixRange(term) + enclosingRange(term) + flagTests(term) + [test], with: "AND")
     }
 
     private func bound(_ key: Term, isUpper: Bool, of value: Term, _ body: @escaping @Sendable (FunctionArguments) throws -> Value) -> Term

@@ -108,7 +108,7 @@ import Testing
         var limits = SubscriptionLimits()
         limits.work = 3_000_000
         let node = try Node("work", limits: limits)
-        let query = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c, t"
+        let query = "WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT count(*) FROM c LEFT JOIN t"
         let refusal = try #require(node.follow(query).refusal)
         #expect("\(refusal)".contains("too much work"))
     }

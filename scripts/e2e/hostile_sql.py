@@ -123,5 +123,7 @@ def test_substring(workspace: Workspace) -> None:
     texts = ["'aöc€'", "''", "x''", "x'00ff41'", "12.5", "NULL", "'a' || char(0) || 'bc'", "CAST(x'80c3c38041' AS TEXT)"]
     for name in ("substr", "substring"):
         for text in texts:
-            query = "SELECT " + ", ".join(f"typeof({name}({text}, {start})) || hex({name}({text}, {start}))" for start in starts)
-            check_equal("|".join(client.query(query)[0]), run(["sqlite3", ":memory:", query]).stdout.strip(), f"{name} of {text}")
+            # With three arguments it is SQLite's own function, and this is the length that SQLite assumes by default.
+            calls = [[f"{name}({text}, {start}{length})" for start in starts] for length in ("", ", 1000000000")]
+            found, plain = (client.query("SELECT " + ", ".join(f"typeof({call}) || hex({call})" for call in each)) for each in calls)
+            check_equal(found, plain, f"{name} of {text}")

@@ -47,7 +47,7 @@ def test_followed_queries_that_fail(workspace: Workspace) -> None:
     other = Follower(loop, agent, "/v1/subscriptions", "SELECT id FROM other")
     updates = Follower(loop, agent, "/v1/updates/other")
     loop.run(10, lambda: failing.count("eoq") and other.count("eoq") and updates.stream.status)
-    endless = Follower(loop, agent, "/v1/subscriptions", SERIES.format(10**15) + " SELECT count(*) FROM n, other")
+    endless = Follower(loop, agent, "/v1/subscriptions", SERIES.format(10**15) + " SELECT count(*) FROM n LEFT JOIN other")
     client.execute("INSERT INTO docs VALUES (1, 'plain text')")
     client.execute("INSERT INTO other VALUES (1, 1)")
     loop.run(10, lambda: failing.has_ended and other.count("change") and updates.count("notify"))

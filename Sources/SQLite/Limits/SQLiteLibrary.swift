@@ -14,7 +14,7 @@ package enum SQLiteLibrary {
 
     /// Converts a REAL to text with 15 digits, as Corrosion and every SQLite before 3.52 do. Each host computes generated columns and
     /// changes of type by itself, so the later default of 17 would give different rows in a mixed cluster.
-    static func setRealDigits(on database: OpaquePointer) {
+    package static func setRealDigits(on database: OpaquePointer) {
         // SQLITE_DBCONFIG_FP_DIGITS. An older header lacks the name, and an older library refuses the option.
         _ = patina_sqlite3_db_config_flag(database, 1_023, 15)
     }

@@ -17,6 +17,7 @@ final class PlainDatabase {
             throw Failure(message: "the database cannot be opened")
         }
         handle = opened
+        SQLiteLibrary.setRealDigits(on: opened)
         try run("PRAGMA recursive_triggers = ON")
     }
 

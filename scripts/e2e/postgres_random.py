@@ -143,9 +143,11 @@ def documented_cause(statement: Statement, expected: Outcome, found: Outcome) ->
 
         return normal(expected) == normal(found)
 
-    if equal_after(("'ffc00000'", "'7fc00000'"), ("'fff8000000000000'", "'7ff8000000000000'")):
+    nans = ("'ffc00000'", "'7fc00000'"), ("'fff8000000000000'", "'7ff8000000000000'")
+    if equal_after(*nans):
         return "the sign of NaN"
-    if statement.changes and equal_after(("'-0'", "'0'"), ("'80000000'", "'00000000'"), ("'8000000000000000'", "'0000000000000000'")):
+    zeros = ("'-0'", "'0'"), ("'80000000'", "'00000000'"), ("'8000000000000000'", "'0000000000000000'")
+    if statement.changes and equal_after(*nans, *zeros):
         return "stored negative zero"
     # PostgreSQL's planner has replaced a conditional with one of its branches.
     unmodified = dataclasses.replace(expected, columns=[

@@ -54,10 +54,15 @@ final class TermEmitter {
         case .row, .set: return hosted(term)
         case .syntax(let pieces), .aggregate(let pieces), .window(let pieces), .subquery(let pieces, _, _):
             guard count(bytes: pieces.reduce(0) { $0 + $1.utf8.count }) else { return "NULL" }
-            return zip(term.arguments, pieces.dropFirst()).reduce(into: pieces[0]) { $0 += sql($1.0) + $1.1 }
+            return zip(term.arguments, pieces.dropFirst()).reduce(into: pieces[0]) { $0 += operand($1.0, before: $1.1) + $1.1 }
         case .key: return key(term.arguments[0])
         case .unchecked: return unchecked(term.arguments[0])
         }
+    }
+
+    /// SQLite's parser replaces `1 IS NULL` with an integer, which is a column number in ORDER BY and GROUP BY.
+    private func operand(_ term: Term, before piece: String) -> String {
+        allowsSubqueries && term.depths == nil && piece.hasPrefix(" IS ") ? "coalesce(\(sql(term)), NULL)" : sql(term)
     }
 
     func sql(_ template: TermTemplate) -> String { sql(Term(sql: template)) }

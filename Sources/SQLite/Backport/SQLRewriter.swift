@@ -39,6 +39,20 @@ package struct SQLRewriter {
         return (dates.text, dates.changes + (newer?.changes ?? []))
     }
 
+    /// Turns `10_000` into `10000`. With the former in its schema, SQLite before 3.46 could read no table of the file.
+    package static func withoutDigitSeparators(_ sql: [UInt8]) -> [UInt8] {
+        var (scanner, text, copied) = (SQLScanner(sql), [UInt8](), 0)
+        while let token = scanner.next() {
+            guard token.kind == .number else { continue }
+            for place in token.range.dropFirst().dropLast() where sql[place].equals("_") {
+                guard hexadecimalValue(sql[place - 1]) != nil, hexadecimalValue(sql[place + 1]) != nil else { continue }
+                text += sql[copied..<place]
+                copied = place + 1
+            }
+        }
+        return text + sql[copied...]
+    }
+
     /// Returns nil if the text needs no change.
     ///
     /// - Parameter version: SQLite's version number.

@@ -33,11 +33,15 @@ package enum PhysicalSchemaText {
             guard case .check(let expression) = constraint.kind else { continue }
             entries.append("CONSTRAINT \(quotedIfNeeded(constraint.name)) CHECK (\(table.sql(of: expression)))")
         }
-        return "CREATE TABLE \(quoted(name)) (\(entries.joined(separator: ", ")))\(table.options)"
+        return portable("CREATE TABLE \(quoted(name)) (\(entries.joined(separator: ", ")))\(table.options)")
     }
 
     package static func createIndex(_ index: DeclaredIndex, of table: DeclaredTable, name: String, tableName: String) -> String {
-        "CREATE INDEX \(quoted(name)) ON \(quoted(tableName)) \(table.definition(of: index))"
+        portable("CREATE INDEX \(quoted(name)) ON \(quoted(tableName)) \(table.definition(of: index))")
+    }
+
+    private static func portable(_ sql: String) -> String {
+        String(decoding: SQLRewriter.withoutDigitSeparators(Array(sql.utf8)), as: UTF8.self)
     }
 }
 

@@ -12,7 +12,7 @@ struct ScratchSchema {
     }
 
     func run(_ text: [UInt8]) throws(StoreError) {
-        let text = try SQLRewriter.fit(text, isSchema: true)?.text ?? text
+        let text = SQLRewriter.withoutDigitSeparators(try SQLRewriter.fit(text, isSchema: true)?.text ?? text)
         if let reason = AllowedSQL.refusal(ofSchema: text) { throw .statementRefused(message: reason, sql: "") }
         try connection.prepareNext(text, from: 0).statement?.run()
     }

@@ -23,7 +23,7 @@ swift*)
     case $* in *-Onone*) kind=quick folder=.build/quick/release ;; *) kind=optimised folder=.build/release ;; esac
     mkdir -p $folder && printf '#!/bin/sh\necho %s\n' $kind >$folder/patina && chmod +x $folder/patina
     eval "$MEANWHILE" ;;
-*) exit 100 ;;
+*) echo 'E: Unable to find a source package for sqlite3' >&2 && exit 100 ;;
 esac
 """
 PINNED = "3.60.0-1"

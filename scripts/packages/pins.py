@@ -2,7 +2,6 @@
 
 import hashlib
 import pathlib
-import shutil
 import subprocess
 from typing import NamedTuple
 
@@ -35,9 +34,9 @@ def download(pin: Pin, folder: pathlib.Path, cache: pathlib.Path) -> pathlib.Pat
     name, lists = pin.source.name, cache / f"lists-{SUITE}"
     try:
         download_sources([f"{name}={pin.source.version}"], folder, lists, SUITE)
-    except PackagingError:
-        # If the archive cannot be reached, this download fails too and reports that.
-        shutil.rmtree(folder)
+    except PackagingError as error:
+        if "Unable to find a source package" not in str(error):
+            raise
         download_sources([name], folder, lists, SUITE)
     description = next(folder.glob("*.dsc"))
     found = describe(description)

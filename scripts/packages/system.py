@@ -94,4 +94,4 @@ def download_sources(wanted: list[str], folder: pathlib.Path, lists: pathlib.Pat
     sources.write_text("".join(f"deb-src [signed-by={keyring}] {address} {name} main\n" for address, name in places))
     options = [f"-oDir::Etc::SourceList={sources}", "-oDir::Etc::SourceParts=-", f"-oDir::State::Lists={lists}", f"-oDir::Cache={lists}"]
     output("apt-get", *options, "--error-on=any", "update")
-    output("apt-get", *options, "source", "--download-only", "--only-source", *wanted, cwd=folder)
+    output("env", "LC_ALL=C", "apt-get", *options, "source", "--download-only", "--only-source", *wanted, cwd=folder)

@@ -1,6 +1,5 @@
 """Statements whose results depend on the version of SQLite, over HTTP and the PostgreSQL port."""
 
-import json
 import sys
 
 from support import Agent, Skipped, check, check_equal, run, wait_until
@@ -14,6 +13,11 @@ class Database(Agent):
         super().__init__(workspace, name, peers)
         self.edit(f'schema_paths = ["{self.directory}/schema.sql"]', 'schema = "shared"')
         self.port = self.add_listener("api.pg", "addr")
+
+    def change(self, *statements):
+        """Runs each statement as soon as the agent accepts it, which for DDL takes a moment after a start."""
+        for sql in statements:
+            wait_until(lambda sql=sql: self.client().transact([sql]).status == 200, 60, sql, pause=0.2)
 
     def psql(self, *statements):
         commands = [word for sql in statements for word in ("-c", sql)]
@@ -95,17 +99,47 @@ def test_reals_as_text(workspace):
     if old.patina == new.patina:
         raise Skipped("this build uses the system's SQLite")
     workspace.wait_for_members([new, old.start()])
-
-    def change(sql):
-        wait_until(lambda: new.client().request("POST", "/v1/transactions", json.dumps([sql])).status == 200, 60, sql, pause=0.2)
-
-    change("CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, a REAL, b REAL, label TEXT AS (a || '') STORED)")
-    change("INSERT INTO t VALUES (1, 0.1 + 0.2, 1.0 / 3)")
-    change("ALTER TABLE t ALTER COLUMN b TYPE TEXT")
+    new.change("CREATE TABLE t (id INTEGER PRIMARY KEY NOT NULL, a REAL, b REAL, label TEXT AS (a || '') STORED)")
+    new.change("INSERT INTO t VALUES (1, 0.1 + 0.2, 1.0 / 3)")
+    new.change("ALTER TABLE t ALTER COLUMN b TYPE TEXT")
     for agent in (new, old):
         converted = "SELECT label, b FROM t WHERE typeof(b) = 'text'"
         found = wait_until(lambda agent=agent, sql=converted: agent.cli("query", sql, expect=None).stdout, 60, "the conversion", pause=0.2)
         check_equal(found.strip(), "0.3|0.333333333333333", f"the texts on {agent.name}")
+
+
+def test_constant_null_tests(workspace):
+    """A test of a constant for NULL is no column number in ORDER BY or GROUP BY."""
+    agent, rows = Database(workspace).start(), "FROM generate_series(1, 2) n"
+    for key in ("1 IS NULL", "'a' IS NOT NULL", "-1 IS DISTINCT FROM NULL", "true IS NOT UNKNOWN", "1 IS NULL AND n > 0"):
+        found = agent.psql(f"SELECT n {rows} ORDER BY {key}, n DESC", f"SELECT count(*) {rows} GROUP BY {key}")
+        check_equal(found, ["2", "1", "2"], key)
+
+
+def test_change_of_library(workspace):
+    """After an upgrade from 3.40, values are converted again, changed and failing columns are named, and 3.40 still opens the file."""
+    agent = Database(workspace)
+    agent.patina = with_system_sqlite(workspace)
+    if agent.patina == workspace.patina or not agent.start().client().scalar("SELECT sqlite_version()").startswith("3.40."):
+        raise Skipped("needs SQLite 3.40 in the system, and another in the build")
+    key = "id INTEGER PRIMARY KEY NOT NULL"
+    agent.change(
+        f"CREATE TABLE converted ({key}, v TEXT)", "INSERT INTO converted VALUES (1, '3.733487')",
+        "ALTER TABLE converted ALTER COLUMN v TYPE REAL",
+        f"CREATE TABLE changed ({key}, doc TEXT, same AS (doc ->> '$.a.b') STORED, city AS (doc ->> 'a.b') STORED)",
+        "INSERT INTO changed VALUES (1, json_object('a', json_object('b', 1)))",
+        f"CREATE TABLE typed ({key}, v TEXT, port INTEGER AS (v)) STRICT", "INSERT INTO typed VALUES (1, 'http')")
+    agent.terminate()
+    agent.patina = workspace.patina
+    check_equal(agent.start().client().scalar("SELECT v FROM converted"), 3.733487, "the value that 3.40 rounded wrongly")
+    wait_until(lambda: "column city of table changed has other values" in agent.log_text(), 20, "the log names the changed column")
+    check("column same" not in agent.log_text(), agent.log_end())
+    wait_until(lambda: "columns of table typed" in agent.client().request("GET", "/v1/status").text, 20, "the failing table is a problem")
+    agent.change(
+        f"CREATE TABLE newer ({key}, n_1 DEFAULT 10_000, s DEFAULT '1_0' CHECK (length(s) < 1_0))",
+        "ALTER TABLE newer ADD COLUMN h AS (n_1 + 0x1_0)", "CREATE INDEX newer_n ON newer (s) WHERE id < 1_0",
+        "INSERT INTO newer (id) VALUES (1)")
+    check_equal(run(["sqlite3", agent.database, "SELECT * FROM newer"]).stdout, "1|10000|1_0|10016\n", "what the system's sqlite3 reads")
 
 
 def test_backport(workspace):

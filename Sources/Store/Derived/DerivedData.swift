@@ -1,23 +1,28 @@
 import PatinaCore
 
-/// The stored data that SQL expressions computed: expression indexes, partial indexes, indexes on generated columns, and stored generated
-/// columns. It can go stale when SQLite changes.
+/// The stored data that SQL expressions computed: expression indexes, partial indexes, indexes on generated columns, stored generated
+/// columns, and values that a column has converted to its type. It can go stale when SQLite changes.
 ///
 /// Patina's own tables are left out, because they call no functions.
 struct DerivedData {
     let indexes: [StoredIndex]
-    /// The tables that have stored generated columns, in order of name.
+    /// The tables with such columns or values, in order of name. The virtual columns of a STRICT table count too, because SQLite has
+    /// checked their types only since 3.51.
     private(set) var tables: [String] = []
 
     var isEmpty: Bool { indexes.isEmpty && tables.isEmpty }
 
     init(_ connection: Connection) throws(StoreError) {
         indexes = try StoredIndex.all(connection).filter(\.isDerived)
+        let converting =
+            try connection.integer("SELECT count(*) FROM sqlite_schema WHERE name = '__patina_held'") == 0
+            ? "" : "SELECT name FROM __patina_tables WHERE EXISTS (SELECT 1 FROM __patina_held WHERE table_id = id AND reason IS NULL)"
         let names = try connection.prepareUncached(
             """
             SELECT name FROM sqlite_schema AS t
             WHERE CASE WHEN type = 'table' AND rootpage > 0 AND instr(name, '\(Table.reservedInfix)') = 0
-            THEN EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE hidden = 3) END ORDER BY name
+            THEN name IN (\(converting)) OR EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name)
+                WHERE hidden = 3 OR hidden = 2 AND (SELECT "strict" FROM pragma_table_list(t.name))) END ORDER BY name
             """)
         while try names.step() { tables.append(names.text(0)) }
     }
@@ -134,6 +139,22 @@ extension Connection {
             guard error.isRefusedValue else { throw error }
             return nil
         }
+    }
+
+    /// A digest of the values of each of these columns.
+    func digests(of columns: [String], in table: String) throws(StoreError) -> [Fingerprint] {
+        guard !columns.isEmpty else { return [] }
+        var hashers = columns.map { _ in Fingerprint.Hasher(seed: 0) }
+        let rows = try prepareUncached("SELECT \(columns.map { quoted($0) }.joined(separator: ", ")) FROM \(quoted(table)) NOT INDEXED")
+        var bytes: [UInt8] = []
+        while try rows.step() {
+            for place in columns.indices {
+                bytes.removeAll(keepingCapacity: true)
+                ValueCodec.append(rows.value(Int32(place)), to: &bytes)
+                hashers[place].combine(bytes)
+            }
+        }
+        return hashers.map { $0.finish() }
     }
 
     /// Runs a statement that lacks its WHERE clause once for each row. Describes the first row for which it fails; nil when none does.

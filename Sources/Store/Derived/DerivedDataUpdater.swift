@@ -10,7 +10,7 @@ struct DerivedState {
     static let eventLimit = 100
 
     var suspended: [StoredIndex] = []
-    /// Tables whose stored generated columns could not all be recomputed.
+    /// Tables whose generated or converted columns could not all be recomputed.
     var staleTables: [String] = []
     /// A `MisreadDefault` could not be corrected, so the next start has to try again.
     var hasMisreadDefaults = false
@@ -44,7 +44,7 @@ final class DerivedDataUpdater {
         let fix = "The agent's log names the cause: fix it, then run `patina reload`"
         return declaredSuspended.map {
             "the index \($0.name) of table \($0.table) cannot be rebuilt and is suspended, so queries may be slower. \(fix)"
-        } + state.staleTables.map { "the stored generated columns of table \($0) cannot be recomputed for all rows. \(fix)" }
+        } + state.staleTables.map { "the generated or converted columns of table \($0) cannot be recomputed for all rows. \(fix)" }
     }
 
     var isRebuilding: Bool { state.isRebuilding }
@@ -68,7 +68,7 @@ final class DerivedDataUpdater {
             if !data.isEmpty {
                 state.record(
                     "another SQLite or Patina version may have written this database: rebuilt its derived data with SQLite "
-                        + "\(SQLiteLibrary.version) (indexes: \(data.indexes.count), tables with stored columns: \(data.tables.count))")
+                        + "\(SQLiteLibrary.version) (indexes: \(data.indexes.count), tables: \(data.tables.count))")
             }
         }
         try retryDerivedData(owner)
@@ -175,7 +175,7 @@ final class DerivedDataUpdater {
                     state.staleTables.removeAll { $0 === table }
                     continue
                 }
-                state.record("the stored generated columns of table \(table) cannot all be recomputed: \(cause)")
+                state.record("the generated or converted columns of table \(table) cannot all be recomputed: \(cause)")
             }
             if state.staleTables.isEmpty { try stamp(owner) }
         }
@@ -217,14 +217,37 @@ final class DerivedDataUpdater {
             // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
             let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
             try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
+                guard shape.columns.contains(where: { $0.kind != .ordinary }) else { return }
+                let stored = shape.columns.filter { $0.kind == .storedGenerated }.map(\.name)
+                let before = try connection.digests(of: stored, in: table)
                 cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
+                for (place, after) in try connection.digests(of: stored, in: table).enumerated() where after != before[place] {
+                    state.record(
+                        "the generated column \(stored[place]) of table \(table) has other values with SQLite \(SQLiteLibrary.version): "
+                            + "compare its expression with docs/reference/compatibility.md")
+                }
             }
         } catch {
             guard error.isOutOfResources || error.isCorruptIndex || error.isQuarantined else { throw error }
             return error.description
         }
         try rebuild(try DerivedData(connection).indexes.filter { $0.table === shape.name }, suspendsOnExhaustion: true, owner)
-        return cause
+        return try convertAgain(shape, owner) ?? cause
+    }
+
+    /// Converts the held originals again, as a host that joins now would. Returns the cause of a failure.
+    private func convertAgain(_ shape: TableShape, _ owner: some TransactionOwner) throws(StoreError) -> String? {
+        guard catalog.table(named: shape.name)?.mayHaveHeld == true else { return nil }
+        do throws(StoreError) {
+            try changeDerivedData(owner) { () throws(StoreError) in
+                guard let table = catalog.table(named: shape.name) else { return }
+                try HeldValueRetrier(replica: replica).reapplyHeld(table: table, columns: table.columns.map(\.name))
+            }
+            return nil
+        } catch {
+            guard !error.isFatal else { throw error }
+            return error.description
+        }
     }
 
     /// Writes the default into rows that never got a value and show a `MisreadDefault`. Returns false when that failed for a column.

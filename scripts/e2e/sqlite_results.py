@@ -6,6 +6,7 @@ from support import Agent, Skipped, check, check_equal, run, wait_until
 from support.linking import with_system_sqlite
 
 WARNING = "gives wrong results"
+KEY = "id INTEGER PRIMARY KEY NOT NULL"
 
 
 class Database(Agent):
@@ -116,19 +117,23 @@ def test_constant_null_tests(workspace):
         check_equal(found, ["2", "1", "2"], key)
 
 
-def test_change_of_library(workspace):
-    """After an upgrade from 3.40, values are converted again, changed and failing columns are named, and 3.40 still opens the file."""
+def start_with_oldest(workspace):
     agent = Database(workspace)
     agent.patina = with_system_sqlite(workspace)
     if agent.patina == workspace.patina or not agent.start().client().scalar("SELECT sqlite_version()").startswith("3.40."):
         raise Skipped("needs SQLite 3.40 in the system, and another in the build")
-    key = "id INTEGER PRIMARY KEY NOT NULL"
+    return agent
+
+
+def test_change_of_library(workspace):
+    """After an upgrade from 3.40, values are converted again, changed and failing columns are named, and 3.40 still opens the file."""
+    agent = start_with_oldest(workspace)
     agent.change(
-        f"CREATE TABLE converted ({key}, v TEXT)", "INSERT INTO converted VALUES (1, '3.733487')",
+        f"CREATE TABLE converted ({KEY}, v TEXT)", "INSERT INTO converted VALUES (1, '3.733487')",
         "ALTER TABLE converted ALTER COLUMN v TYPE REAL",
-        f"CREATE TABLE changed ({key}, doc TEXT, same AS (doc ->> '$.a.b') STORED, city AS (doc ->> 'a.b') STORED)",
+        f"CREATE TABLE changed ({KEY}, doc TEXT, same AS (doc ->> '$.a.b') STORED, city AS (doc ->> 'a.b') STORED)",
         "INSERT INTO changed VALUES (1, json_object('a', json_object('b', 1)))",
-        f"CREATE TABLE typed ({key}, v TEXT, port INTEGER AS (v)) STRICT", "INSERT INTO typed VALUES (1, 'http')")
+        f"CREATE TABLE typed ({KEY}, v TEXT, port INTEGER AS (v)) STRICT", "INSERT INTO typed VALUES (1, 'http')")
     agent.terminate()
     agent.patina = workspace.patina
     check_equal(agent.start().client().scalar("SELECT v FROM converted"), 3.733487, "the value that 3.40 rounded wrongly")
@@ -136,10 +141,28 @@ def test_change_of_library(workspace):
     check("column same" not in agent.log_text(), agent.log_end())
     wait_until(lambda: "columns of table typed" in agent.client().request("GET", "/v1/status").text, 20, "the failing table is a problem")
     agent.change(
-        f"CREATE TABLE newer ({key}, n_1 DEFAULT 10_000, s DEFAULT '1_0' CHECK (length(s) < 1_0))",
-        "ALTER TABLE newer ADD COLUMN h AS (n_1 + 0x1_0)", "CREATE INDEX newer_n ON newer (s) WHERE id < 1_0",
+        f"CREATE TABLE newer ({KEY}, n_1 DEFAULT 10_000, s DEFAULT '1_0' CHECK (json_valid(s, 2) < 1_0), g AS (iif(n_1, 1)))",
+        "ALTER TABLE newer ADD COLUMN h AS (n_1 + 0x1_0)", "CREATE INDEX newer_n ON newer (iif(id, 2)) WHERE id < 1_0",
         "INSERT INTO newer (id) VALUES (1)")
-    check_equal(run(["sqlite3", agent.database, "SELECT * FROM newer"]).stdout, "1|10000|1_0|10016\n", "what the system's sqlite3 reads")
+    check_equal(run(["sqlite3", agent.database, "SELECT * FROM newer"]).stdout, "1|10000|1_0|1|10016\n", "what the system's sqlite3 reads")
+
+
+def test_backup_of_older_library(workspace):
+    """A backup from 3.40 restores although it has a dropped table with derived data, and a generated value of the wrong type."""
+    agent, backup = start_with_oldest(workspace), workspace.directory / "backup.db"
+    agent.change(
+        f"CREATE TABLE typed ({KEY}, v TEXT, n INTEGER, port INTEGER AS (v) STORED) STRICT", "INSERT INTO typed VALUES (1, 'http', 2)",
+        "ALTER TABLE typed ALTER n TYPE TEXT",
+        f"CREATE TABLE d ({KEY}, v REAL, s TEXT, g AS (round(v, 2)) STORED)", "CREATE INDEX d_v ON d (round(v, 2))",
+        "INSERT INTO d VALUES (1, 2.675, '3.733487')", "ALTER TABLE d ALTER s TYPE REAL", "DROP TABLE d")
+    drop = agent.cli("schema", "history").stdout.splitlines()[-1].split()[0]
+    agent.cli("backup", backup)
+    agent.terminate()
+    agent.patina = workspace.patina
+    agent.cli("restore", backup)
+    check_equal(agent.start().client().query("SELECT v, n FROM typed"), [["http", "2"]], "the row that the table now rejects")
+    wait_until(lambda: agent.cli("schema", "revert", drop, expect=None).returncode == 0, 60, "the revert", pause=0.5)
+    check_equal(agent.client().query("SELECT s, g FROM d WHERE round(v, 2) = 2.67"), [[3.733487, 2.67]], "the reverted row")
 
 
 def test_backport(workspace):

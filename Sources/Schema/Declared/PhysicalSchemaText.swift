@@ -40,8 +40,10 @@ package enum PhysicalSchemaText {
         portable("CREATE INDEX \(quoted(name)) ON \(quoted(tableName)) \(table.definition(of: index))")
     }
 
+    /// The form that an older SQLite can open too. It is the same whichever SQLite this host has.
     private static func portable(_ sql: String) -> String {
-        String(decoding: SQLRewriter.withoutDigitSeparators(Array(sql.utf8)), as: UTF8.self)
+        let text = SQLRewriter.withoutDigitSeparators(Array(sql.utf8))
+        return String(decoding: (try? SQLRewriter(text, isSchema: true, version: .max))?.text ?? text, as: UTF8.self)
     }
 }
 

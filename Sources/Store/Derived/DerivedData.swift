@@ -20,11 +20,16 @@ struct DerivedData {
         let names = try connection.prepareUncached(
             """
             SELECT name FROM sqlite_schema AS t
-            WHERE CASE WHEN type = 'table' AND rootpage > 0 AND instr(name, '\(Table.reservedInfix)') = 0
+            WHERE CASE WHEN type = 'table' AND rootpage > 0 AND \(Self.isOfApplication("name"))
             THEN name IN (\(converting)) OR EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name)
                 WHERE hidden = 3 OR hidden = 2 AND (SELECT "strict" FROM pragma_table_list(t.name))) END ORDER BY name
             """)
         while try names.step() { tables.append(names.text(0)) }
+    }
+
+    /// An SQL condition on the name of a table or index. A dropped table counts, because a revert brings it back as it is.
+    fileprivate static func isOfApplication(_ name: String) -> String {
+        "instr(replace(\(name), '\(Table.hiddenPrefix)', ''), '\(Table.reservedInfix)') = 0"
     }
 
     /// A sentence for each of these indexes that cannot be computed for some row. Writes nothing.
@@ -62,7 +67,7 @@ struct StoredIndex {
     static func all(_ connection: Connection) throws(StoreError) -> [StoredIndex] {
         let rows = try connection.prepareUncached(
             """
-            SELECT i.name, i.tbl_name, i.sql, l.origin, instr(i.name, '\(Table.reservedInfix)') = 0 AND (l.partial OR EXISTS (
+            SELECT i.name, i.tbl_name, i.sql, l.origin, \(DerivedData.isOfApplication("i.name")) AND (l.partial OR EXISTS (
                 SELECT 1 FROM pragma_index_xinfo(i.name) AS x
                 WHERE x.key AND (x.cid = -2 OR x.cid IN (SELECT cid FROM pragma_table_xinfo(i.tbl_name) WHERE hidden > 1))))
             FROM sqlite_schema AS i CROSS JOIN pragma_index_list(i.tbl_name) AS l WHERE i.type = 'index' AND l.name = i.name ORDER BY i.name

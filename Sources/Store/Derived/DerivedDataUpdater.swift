@@ -232,7 +232,9 @@ final class DerivedDataUpdater {
             return error.description
         }
         try rebuild(try DerivedData(connection).indexes.filter { $0.table === shape.name }, suspendsOnExhaustion: true, owner)
-        return try convertAgain(shape, owner) ?? cause
+        // A row that its table now rejects would show defaults instead of its values.
+        if let cause { return cause }
+        return try convertAgain(shape, owner)
     }
 
     /// Converts the held originals again, as a host that joins now would. Returns the cause of a failure.

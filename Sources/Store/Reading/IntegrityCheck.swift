@@ -11,7 +11,7 @@ struct IntegrityCheck {
     /// The verdicts on type complaints, by their text, which names the column but not the row.
     private var verified: BytewiseDictionary<Bool> = [:]
 
-    /// The error that an index or a generated column raised for some row. It ends the check of the rows; the pages were checked before.
+    /// The error that an index or a generated column raised for some row. It may end the check of the rows, but not of the pages.
     private(set) var expressionError: StoreError?
 
     init(_ connection: Connection, comparesIndexes: Bool = true) {
@@ -62,7 +62,9 @@ struct IntegrityCheck {
     private mutating func isTrue(_ message: String) throws(StoreError) -> Bool {
         if let known = verified[message] { return known }
         guard let violation = try IntegrityViolation(message, connection) else { return true }
-        let isTrue = try violation.isTrue(connection)
+        // SQLite before 3.51 stored such values, so they are no damage.
+        if violation.isOfGeneratedType { expressionError = .statementRefused(message: message, sql: "") }
+        let isTrue = violation.isOfGeneratedType ? false : try violation.isTrue(connection)
         verified[message] = isTrue
         return isTrue
     }
@@ -90,6 +92,9 @@ private struct IntegrityViolation {
         }
         return nil
     }
+
+    /// A generated column of a STRICT table has a value of another type.
+    var isOfGeneratedType: Bool { column.kind != .ordinary && kind.hasPrefix("non-") }
 
     func isTrue(_ connection: Connection) throws(StoreError) -> Bool {
         let types: String

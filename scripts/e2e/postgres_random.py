@@ -28,10 +28,7 @@ BATCH = 100
 LARGEST_REFUSED_SHARE = 0.05
 LARGEST_DOCUMENTED_SHARE = 0.005
 # By seed and number, the statements that differ for a documented cause which `documented_cause` cannot recognise.
-EXAMINED = {
-    (1, 6393): "the null flag of an array slice", (1, 29546): "the age of an infinite timestamp", (1, 33445): "unusual input",
-    (1, 45723): "the age of an infinite timestamp", (1, 46033): "order of evaluation",
-}
+EXAMINED = {(1, 29546): "the age of an infinite timestamp", (1, 33445): "unusual input"}
 
 
 @dataclasses.dataclass

@@ -6,6 +6,7 @@ package final class ControllerSet: ControllerContext {
     package let availability: AvailabilityController
     package let register: RegisterController
     package let schema: SchemaController
+    package let health: HealthController
     /// Nil without `HostEnvironment.denials`.
     private let denials: DenialController?
     package private(set) var now: Instant
@@ -33,9 +34,10 @@ package final class ControllerSet: ControllerContext {
         availability = AvailabilityController(
             settings, database, environment, network: configuration.cluster, known: known, table: table, now: now)
         dropPurge = DropPurgeController(register)
+        health = HealthController(settings.health)
         var controllers: [any Controller] = [
             register, schema, dropPurge, availability, table, NodeStateController(), TombstoneController(),
-            WriteDelayController(database, known: known),
+            WriteDelayController(database, known: known), health,
         ]
         denials = environment.denials.map { DenialController($0, chain: environment.certificateKeys) }
         // It comes first, because the others ask whether this host was removed.
@@ -71,6 +73,7 @@ package final class ControllerSet: ControllerContext {
         case .event(.started) where !hasStarted:
             (hasStarted, needsReview) = (true, true)
             announce(.started)
+        case .event(.transactionCommitted), .storeReplied(_, .applied), .storeReplied(_, .savedMembers): health.writeSucceeded()
         case .storeUpdated(let update): needsReview = update.clusterRecords != nil
         default: break
         }
@@ -80,7 +83,10 @@ package final class ControllerSet: ControllerContext {
             case .showMembers(let changes): announce(.membersChanged(changes))
             case .measure(let measurement): register.history.observe(measurement)
             case .store(.apply(let chunks, _), _): noteAge(of: chunks)
-            case .notify(.storeFailed): if host.settings.runsServices, host.node.isMergeFailing { announce(.mergeFailed) }
+            case .notify(.chunkRefused): health.storeDropped()
+            case .notify(.storeFailed):
+                health.storeDropped()
+                if host.settings.runsServices, host.node.isMergeFailing { announce(.mergeFailed) }
             default: break
             }
         }
@@ -94,7 +100,9 @@ package final class ControllerSet: ControllerContext {
 
     private func noteAge(of chunks: [Chunk]) {
         guard let oldest = chunks.lazy.map(\.timestamp).min() else { return }
-        let age = Duration.milliseconds(wall - oldest.unixNanoseconds / 1_000_000)
+        let wall = host.settings.store.wallClock()
+        health.merges(chunks, wall: wall, now: now)
+        let age = Duration.milliseconds(wall / 1_000_000 - oldest.unixNanoseconds / 1_000_000)
         if age >= .seconds(1) { announce(.mergesLate(age)) }
     }
 

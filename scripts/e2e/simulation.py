@@ -205,6 +205,18 @@ def test_swarm_of_all_features(workspace):
         check("--all" in refusal.stderr, f"the refusal of {arguments}: {refusal.stderr}")
 
 
+@cpu_bound
+@time_limit(600)
+def test_swarm_after_long_absence(workspace):
+    """A seed with an absence beyond the retention of tombstones exempts only some rows, so it still notices lost writes."""
+    seed = ["swarm-all", "--swarm", "--seed", "90210000"]
+    check("expired_deletions = false" in run([workspace.patina, "sim", "show", *seed]).stdout, "the seed draws no such absence")
+    run([workspace.patina, "sim", "run", *seed], timeout=None)
+    for mutant, name in (("ack-without-commit", "no-acked-write-lost"), ("cell-dropped", "matches-oracle")):
+        text = run([workspace.patina, "sim", "run", *seed, "--mutant", mutant], expect=1, timeout=None).stdout
+        check(re.search(rf"(?m)^FAILED +always {name}", text), text)
+
+
 # The guards of the host, with the check that notices each one's absence.
 HOST_MUTANTS = {
     "files-trusted": "never version-reused", "ranges-trusted": "no identity is issued twice", "ready-at-once": "a ready host has the data",
@@ -214,7 +226,7 @@ HOST_MUTANTS = {
     "claims-ignored": "dead instances are not served", "evidence-ignored": "dead instances are not served",
     "tables-applied-apart": "dead instances are not served", "foreign-index-trusted": "watchers miss no change",
     "events-trusted": "dead instances are not served", "failed-listing-trusted": "live instances are served",
-    "writes-at-once": "first writes wait for peers",
+    "writes-at-once": "first writes wait for peers", "never-ready-again": "every host recovers",
     "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
     "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",
     "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",

@@ -1,4 +1,4 @@
-import PatinaRuntime
+import PatinaHost
 
 /// The configuration keys for the thresholds of health problems.
 extension Settings {

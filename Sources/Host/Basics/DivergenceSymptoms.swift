@@ -20,7 +20,7 @@ extension Symptom {
     /// One symptom for each writer whose transactions the store refuses.
     ///
     /// - Parameter isWaitingNamed: another problem already reports that transactions wait for a schema or a paused table.
-    package static func refusals(
+    static func refusals(
         _ writes: [RefusedWrites], among members: [Member], isWaitingNamed: Bool, now: Instant
     ) -> [Symptom] {
         let symptoms = writes.compactMap { each -> Symptom? in
@@ -48,7 +48,7 @@ extension Symptom {
     }
 
     /// - Parameter writes: `Node.withheldWrites(at:)`.
-    package static func withholding(_ writes: (versions: UInt64, since: Instant)?, now: Instant) -> Symptom? {
+    static func withholding(_ writes: (versions: UInt64, since: Instant)?, now: Instant) -> Symptom? {
         guard let writes, now - writes.since >= refusalDelay else { return nil }
         let count = writes.versions == 1 ? "1 transaction" : "\(writes.versions) transactions"
         return Symptom(

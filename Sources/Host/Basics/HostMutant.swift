@@ -3,6 +3,7 @@ package enum HostMutant: String, Hashable, Sendable {
     case filesTrusted = "files-trusted"
     case rangesTrusted = "ranges-trusted"
     case readyAtOnce = "ready-at-once"
+    case neverReadyAgain = "never-ready-again"
     case isolationIgnored = "isolation-ignored"
     case gateOpen = "gate-open"
     case dropsPurgedAlone = "drops-purged-alone"

@@ -99,7 +99,7 @@ package final class AvailabilityController: Controller {
             forgetCluster(in: context)
         case .mergeFailed: merges.failed(now: context.now)
         case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks, .migrationClaimed,
-            .migrationEnded:
+            .migrationEnded, .writeFailed:
             return
         }
         update(in: context)
@@ -232,7 +232,7 @@ package final class AvailabilityController: Controller {
         var new = Availability()
         (new.hasSynced, new.isCurrent, new.isReady) = (readiness.hasSynced, readiness.isCurrent, readiness.isReady)
         new.removal = context.removalProblem
-        if new.removal != nil { new.isReady = false }
+        if new.removal != nil || context.settings.mutant == .neverReadyAgain { new.isReady = false }
         new.isCopyCurrent = (readiness.isPrepared || readiness.isStandalone) && !merges.isBehind && new.removal == nil
         staleSince = new.isCopyCurrent ? nil : staleSince ?? now
         new.knowsMembers = hadMembers || readiness.isPrepared

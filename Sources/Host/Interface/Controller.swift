@@ -30,6 +30,8 @@ package enum ControllerInput {
     case mergesLate(Duration)
     /// The store has failed to merge versions.
     case mergeFailed
+    /// The database could not be written, for this reason.
+    case writeFailed(String)
     /// The `CheckEvidence` of another member has changed.
     case evidenceChanged
     /// The service registry reports on this host's checks.

@@ -8,6 +8,7 @@ package struct HostSettings: Sendable {
     package var sync = SyncConfiguration()
     package var limits = Limits()
     package var availability = AvailabilitySettings()
+    package var health = HealthSettings()
     /// What the host advertises about itself. The driver adds the features of its transport.
     package var attributes = MemberAttributes()
     /// The options that users choose. Open the store with `storeOptions`.

@@ -16,13 +16,7 @@ struct OwnHealth {
     /// Nil until the first collection has finished.
     var findings: Findings?
     var isFinding = false
-    var lagMeter = ReplicationLagMeter()
-    var missingVersions: UInt64 = 0
     var sampledAt: Instant?
-
-    /// The number of missing versions to report. A busy node nearly always lacks a few, and in a large cluster a report stays current for
-    /// minutes, so transient gaps are reported as zero.
-    func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && lagMeter.behind == .zero ? 0 : missingVersions }
 }
 
 /// Reports this node's health to the cluster, and the health of all hosts to operators.
@@ -32,8 +26,8 @@ extension NodeDriver {
         loop.preconditionCurrent()
         guard let lack = running?.node.lack else { return }
         let now = Instant.now
-        ownHealth.lagMeter.update(with: lack, now: now)
-        (ownHealth.missingVersions, ownHealth.sampledAt) = (lack.versions, now)
+        controllers?.health.measureLag(lack, now: now)
+        ownHealth.sampledAt = now
         noteObservedKeys()
         if checks > 0 { report() }
         if !ownHealth.isFinding {
@@ -67,9 +61,10 @@ extension NodeDriver {
         var condition = NodeHealth()
         condition.build = configuration.build
         controllers?.describe(in: &condition)
-        condition.behind = ownHealth.lagMeter.behind
-        condition.missingVersions = ownHealth.lacking(hasCaughtUp: condition.hasCaughtUp)
-        condition.lag99 = ownHealth.lagMeter.reported(beside: monitor?.lag99(now: now))
+        if let meter = controllers?.health.lagMeter {
+            (condition.behind, condition.missingVersions) = (meter.behind, meter.lacking(hasCaughtUp: condition.hasCaughtUp))
+            condition.lag99 = meter.reported(beside: monitor?.lag99(now: now))
+        }
         condition.freeBytes = ownHealth.findings?.freeBytes
         condition.healthProblems = ownHealth.findings?.healthProblems ?? []
         return condition
@@ -91,8 +86,10 @@ extension NodeDriver {
         hosts[actor]?.isSelf = true
         hosts[actor]?.condition = condition(now: now)
         hosts[actor]?.reportedAt = time(of: ownHealth.sampledAt ?? now)
-        let obstacles: [Symptom] = (monitor?.obstacles(observation) ?? []) + (controllers?.availability.symptoms ?? [])
-        hosts[actor]?.obstacles = removalProblem.map { [$0] } ?? obstacles.map(\.text)
+        var obstacles = monitor?.obstacles(among: members, isAlone: isAlone) ?? []
+        if let alone = observation?.isolationProblem { obstacles.append(alone) }
+        obstacles += controllers?.availability.symptoms.map(\.text) ?? []
+        hosts[actor]?.obstacles = removalProblem.map { [$0] } ?? obstacles
         hosts[actor]?.isRemoved = removalProblem != nil
         hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []
         hosts[actor]?.lagTotals = monitor?.origins.totals ?? [:]

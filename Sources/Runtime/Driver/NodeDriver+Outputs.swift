@@ -47,13 +47,7 @@ extension NodeDriver {
         case .migration(.send(let bytes, let address)): transmit(bytes, to: address)
         case .migration(.decided(let decision)): running?.writer.migrations.decide(decision)
         case .report: if ownHealth.findings != nil { report() }
-        case .log(let level, let text, let metadata):
-            switch level {
-            case .info: logger.info("\(text)", metadata: metadata)
-            case .notice: logger.notice("\(text)", metadata: metadata)
-            case .warning: logger.warning("\(text)", metadata: metadata)
-            case .error: logger.error("\(text)", metadata: metadata)
-            }
+        case .log(let level, let text, let metadata): logger.log(host: level, text, metadata)
         }
     }
 
@@ -113,4 +107,15 @@ extension NodeRuntime {
 
     /// Makes the controllers look at everything again.
     package func reviewControllers() { driver.loop.execute { [driver] in driver.notify(.review) } }
+}
+
+extension Logger {
+    func log(host level: HostOutput.Level, _ text: String, _ metadata: [String: String]) {
+        switch level {
+        case .info: info("\(text)", metadata: metadata)
+        case .notice: notice("\(text)", metadata: metadata)
+        case .warning: warning("\(text)", metadata: metadata)
+        case .error: error("\(text)", metadata: metadata)
+        }
+    }
 }

@@ -78,7 +78,6 @@ extension NodeDriver {
         withHost { host in
             host.replaceNode(network: network, ledger: ledger, now: .now)
             forgetNode(missing: others.isEmpty ? [.unmet] : others)
-            ownHealth.lagMeter = ReplicationLagMeter()
             compression?.renew(cluster: network)
             tracing = configuration.tracer.map { PeerTracing($0, for: host.node.configuration) }
             show(MemberChanges(forgotten: others))

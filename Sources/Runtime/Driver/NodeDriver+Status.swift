@@ -4,7 +4,7 @@ import PatinaProtocol
 
 extension NodeDriver.Running {
     fileprivate var status: TelemetrySnapshot {
-        let (ledger, absent, core) = (node.ledger, node.absentVersions, node.status)
+        let (ledger, absent, core, backlog) = (node.ledger, node.absentVersions, node.status, writer.backlog)
         let progress = absent.actors(beside: ledger).map { actor in
             let entry = ledger[actor] ?? LedgerEntry()
             let needs = absent.missing(entry, of: actor)
@@ -15,7 +15,7 @@ extension NodeDriver.Running {
         let gaps = progress.reduce(UInt64(0)) { $0 + min($1.needs.count, .max - $0) }
         var status = TelemetrySnapshot(
             actor: node.configuration.actor, aliveMembers: core.aliveMembers, gaps: gaps,
-            queueLength: core.pendingChunks, waitingVersions: writer.waitingVersions, heldValues: writer.heldValues, progress: progress)
+            queueLength: core.pendingChunks, waitingVersions: backlog.waitingVersions, heldValues: backlog.heldValues, progress: progress)
         status.waitingTransactions = writer.waitingTransactions
         status.missingTables = writer.missingTables
         status.digest = core.digest
@@ -38,25 +38,19 @@ extension NodeDriver {
     /// True while no other member is present.
     var isAlone: Bool { (running?.node.status.aliveMembers ?? 0) <= 1 }
 
-    var observation: NodeObservation {
-        NodeObservation(
-            members: members, isAlone: isAlone, expectsOthers: expectsOthers && removalProblem == nil,
-            addressHolder: running?.node.addressHolder,
-            foreignNode: running?.node.stranger, addressHint: addressMonitor?.hint, waitingVersions: running?.writer.waitingVersions ?? 0,
-            waitingReason: running?.writer.waitingReason, heldValues: running?.writer.heldValues ?? 0,
-            audit: running?.node.auditStatus ?? AuditStatus(), restriction: controllers?.availability.restriction,
-            isSchemaShared: configuration.store.sharedSchema.isEnabled || controllers?.schema.summary?.isShared == true)
+    /// Nil unless the driver is running.
+    var observation: NodeObservation? {
+        controllers?.observation(backlog: running?.writer.backlog ?? .empty, addressHint: addressMonitor?.hint)
     }
 
     /// The status without its health problems; nil unless the driver is running.
     func status() -> TelemetrySnapshot? {
-        guard let monitor else { return nil }
+        guard let monitor, var meter = controllers?.health.lagMeter else { return nil }
         var status = running?.status
         if let ledger = running?.node.ledger, let reports = configuration.quarantine?.reports {
             status?.include(quarantined: reports.map(\.entry.work), beside: ledger)
         }
         // The last periodic sample may be seconds old.
-        var meter = ownHealth.lagMeter
         if let lack = running?.node.lack { meter.update(with: lack, now: .now) }
         status?.lag99 = meter.reported(beside: monitor.lag99(now: .now))
         status?.counters = monitor.counters

@@ -62,7 +62,6 @@ final class NodeDriver: @unchecked Sendable {
     var controllers: ControllerSet? { running?.host.controllers }
     var hostAlarm: Deadline?
     let link = AvailabilityLink()
-    private(set) var leads: ClockSkewDetector
     var ownHealth = OwnHealth()
     /// Nil unless a capture is running, or its result has not been fetched.
     var survey: Survey?
@@ -93,7 +92,6 @@ final class NodeDriver: @unchecked Sendable {
         self.loop = loop
         commits = CommitNotifier(loop)
         self.logger = logger
-        leads = ClockSkewDetector(configuration.healthSettings)
     }
 
     // MARK: Lifecycle
@@ -103,7 +101,9 @@ final class NodeDriver: @unchecked Sendable {
         precondition(running == nil, "a driver must be started only once")
         let isFirst = start.resolver.namesOnlyThisNode(start.resolver.literalEntries, bound: start.transport.localAddress)
         let notes = MemberDetails(cluster: cluster, member: configuration.member, hasCorrosionForms: configuration.hasCorrosionForms)
-        var environment = HostEnvironment(isFirst: isFirst, memberDetails: notes) { [writer = start.writer] in writer.waitingVersions }
+        var environment = HostEnvironment(isFirst: isFirst, memberDetails: notes) { [writer = start.writer] in
+            writer.backlog.waitingVersions
+        }
         environment.hasAppliedFiles = start.hasAppliedFiles
         environment.refusingPeer = { [unowned self] in endpoint?.trust.revokedBy.first }
         environment.denials = start.denials
@@ -228,7 +228,6 @@ final class NodeDriver: @unchecked Sendable {
 
     /// A local transaction committed. Called in the order of the commits.
     func transactionCommitted(_ chunks: [Chunk]) {
-        monitor?.writes.succeeded()
         monitor?.counters.versionsCommitted += 1
         // A transaction with DDL and data has two versions.
         if chunks.first?.id.version != chunks.last?.id.version {
@@ -246,30 +245,13 @@ final class NodeDriver: @unchecked Sendable {
         guard node == replacements else { return storeRepliedToReplacedNode() }
         let now = Instant.now
         notePause(now: now)
-        if case .failed(let reason) = reply { if isWrite { writeFailed(reason) } } else if isWrite { monitor?.writes.succeeded() }
+        if case .failed(let reason) = reply, isWrite { writeFailed(reason) }
         monitor?.merged(lags, among: members, now: now)
         for each in lags { counted.commitLag.record(each.lag) }
         deliverWritten(.storeReplied(token, reply))
     }
 
-    /// Records a failed write. A probe write is retried periodically, because otherwise nothing might show that the database has recovered.
-    func writeFailed(_ reason: String) {
-        loop.preconditionCurrent()
-        if monitor?.writes.failed(reason, now: .now) == true { tryToWriteLater() }
-    }
-
-    private func tryToWriteLater() {
-        _ = loop.schedule(after: WriteFailures.pause) { [weak self] in
-            guard let self, let writes = monitor?.writes, writes.problem != nil else { return }
-            guard writes.needsProbe(now: .now), let versions = running?.node.absentVersions else { return tryToWriteLater() }
-            running?.writer.keep(versions) { [self] failure in
-                loop.execute {
-                    guard failure == nil, self.monitor?.writes.needsProbe(now: .now) == true else { return self.tryToWriteLater() }
-                    self.monitor?.writes.succeeded()
-                }
-            }
-        }
-    }
+    func writeFailed(_ reason: String) { withHost { $0.handle(.writeFailed(reason), now: .now) } }
 
     /// Detects a stall of the process or the machine. Writes that peers made meanwhile arrive late, which must not count as replication
     /// lag.
@@ -327,7 +309,6 @@ final class NodeDriver: @unchecked Sendable {
         let answer = { @Sendable [self] (reply: StoreReply) in loop.execute { self.stored(token, reply, for: node, isWrite: false) } }
         switch task {
         case .apply(let chunks, _):
-            leads.update(with: chunks, wall: wallClock(), now: .now)
             writer.perform(task) { [self] reply in
                 let lags = LagWindow.lags(of: chunks, in: reply, wall: wallClock())
                 loop.execute { self.stored(token, reply, for: node, lags: lags) }
@@ -370,8 +351,7 @@ final class NodeDriver: @unchecked Sendable {
         case .confirmed(let number, var confirmation):
             if confirmation.holders.isEmpty, confirmation.missing.isEmpty, isAlone, expectsOthers { confirmation.missing = unreached }
             waits.confirmed(number, confirmation)
-        case .chunkRefused, .storeFailed: ownHealth.lagMeter.storeDropped()
-        case .memberLeft, .refuted, .versionApplied, .malformed: break
+        case .memberLeft, .refuted, .versionApplied, .malformed, .chunkRefused, .storeFailed: break
         }
         counted.add(notice)
         configuration.observe?(notice)
@@ -408,7 +388,7 @@ final class NodeDriver: @unchecked Sendable {
     }
 
     private func warnIfAlone() {
-        if running != nil, isAlone, let isolationProblem = observation.isolationProblem { logger.warning("\(isolationProblem)") }
+        if isAlone, let isolationProblem = observation?.isolationProblem { logger.warning("\(isolationProblem)") }
     }
 
     // MARK: Waiting for versions

@@ -8,17 +8,15 @@ import Synchronization
 
 /// Thread-safe access to a runtime's `HealthMonitor`. It also adds the symptoms that the node's loop does not know of.
 final class SharedHealthMonitor: Sendable {
-    struct Others { var symptoms: @Sendable () -> [Symptom] = { [] } }
-
     let monitor: Mutex<HealthMonitor>
     /// The health checks that the agent has added.
-    let others = Mutex(Others())
+    let others = Mutex<[@Sendable () -> [Symptom]]>([])
     let schemaFailure = Mutex<SchemaFailure?>(nil)
     private let watchdog: Watchdog
     private let path: String?
 
     init(_ configuration: RuntimeConfiguration, watchdog: Watchdog, logger: Logger) {
-        monitor = Mutex(HealthMonitor(configuration.healthSettings, now: .now, logger: logger))
+        monitor = Mutex(HealthMonitor(configuration.healthSettings, now: .now) { logger.log(host: $0, $1, $2) })
         self.watchdog = watchdog
         path = if case .file(let path) = configuration.location { path } else { nil }
     }
@@ -28,7 +26,7 @@ final class SharedHealthMonitor: Sendable {
         var sample = sample
         // Only the number of seconds changes, so the text without digits identifies the problem.
         sample.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
-        sample.symptoms += others.withLock { $0 }.symptoms()
+        sample.symptoms += others.withLock { $0 }.flatMap { $0() }
         if let failure = schemaFailure.withLock({ $0 }) { sample.symptoms.append(failure.symptom) }
         if let path, let free = Files.freeBytes(at: path) { sample.disk = (path, free) }
         return (monitor.withLock { [sample] in $0.take(sample) }, sample.disk?.free)
@@ -44,7 +42,7 @@ extension NodeRuntime {
 
     /// Adds a source of health problems. `symptoms` is called often, on any thread, and must not block.
     package func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {
-        healthMonitor.others.withLock { $0.symptoms = symptoms }
+        healthMonitor.others.withLock { $0.append(symptoms) }
     }
 
     /// Samples subscriptions periodically until the node stops, and tables less often, because they may need a scan.
@@ -68,32 +66,13 @@ extension NodeDriver {
     /// Nil unless the driver is running.
     func sampleHealth() -> HealthMonitor.Sample? {
         checkCertificates()
-        guard let monitor else { return nil }
-        let (observation, now, wallClock) = (self.observation, Instant.now, configuration.store.wallClock)
-        var sample = HealthMonitor.Sample(at: now, wall: wallClock() / 1_000_000, clocks: ClockJumpDetector.read(wallClock))
-        sample.symptoms = running?.writer.pauseProblems ?? []
-        let isWaitingNamed = !sample.symptoms.isEmpty || observation.deferredVersionsProblem != nil
-        sample.symptoms += (running?.writer.derivedDataProblems ?? []).map { Symptom(.other, $0) }
-        sample.symptoms += configuration.quarantine?.symptoms ?? []
-        if let blocked = running?.writer.blockage(at: now) { sample.symptoms.append(blocked) }
-        sample.symptoms += monitor.symptoms(observation)
-        sample.symptoms += Symptom.refusals(
-            running?.node.refusedWrites ?? [], among: observation.members, isWaitingNamed: isWaitingNamed, now: now)
-        if let withheld = Symptom.withholding(running?.node.withheldWrites(at: now), now: now) { sample.symptoms.append(withheld) }
-        let mayHaveFailures =
-            observation.members.contains { $0.state == .down } || controllers?.availability.roster.hasRemembered == true
-            || running?.node.memberHealth.contains { $0.departure?.state == .down } == true
-        if mayHaveFailures { sample.symptoms += Symptom.down(among: controllers?.hostStates(now: now) ?? [], wall: sample.wall) }
-        if let apart = leads.symptom(among: observation.members, now: now) { sample.symptoms.append(apart) }
-        sample.symptoms += controllers?.symptoms ?? []
-        sample.hasCaughtUp = controllers?.readiness.hasReceivedAll == true
-        (sample.behind, sample.missingVersions) = (ownHealth.lagMeter.behind, ownHealth.missingVersions)
-        sample.repaired = observation.audit.repaired
-        sample.hasLeft = left.current != nil
-        if let removalProblem {
-            sample.symptoms = [Symptom(.cutOff, removalProblem, about: "removed")] + sample.symptoms.filter { $0.kind != .cutOff }
-            (sample.isRemoved, sample.hasLeft) = (true, false)
-        }
+        guard let monitor, let observation, let writer = running?.writer else { return nil }
+        let now = Instant.now
+        var others = writer.derivedDataProblems.map { Symptom(.other, $0) } + (configuration.quarantine?.symptoms ?? [])
+        if let blocked = writer.blockage(at: now) { others.append(blocked) }
+        others += monitor.symptoms(among: members, isAlone: isAlone)
+        var sample = controllers?.sampleHealth(observation, others: others, hasLeft: left.current != nil, now: now)
+        sample?.clocks = ClockJumpDetector.read(configuration.store.wallClock, against: bootTime)
         return sample
     }
 }

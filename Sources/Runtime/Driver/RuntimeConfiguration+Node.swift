@@ -15,7 +15,7 @@ extension RuntimeConfiguration {
     var host: HostSettings {
         var host = HostSettings()
         (host.membership, host.broadcast, host.sync, host.limits) = (membership, broadcast, sync, limits)
-        (host.availability, host.store, host.schema) = (availability, store, schema)
+        (host.availability, host.store, host.schema, host.health) = (availability, store, schema, healthSettings)
         // Only an agent prepares, and every agent has a service registry.
         host.runsServices = awaitsPreparation
         host.attributes = attributes.with(features: [.surveys, .compression, .packedDigits, .sessionDictionaries])

@@ -10,7 +10,6 @@ struct NodeMonitor {
     var counters = NodeCounters()
     var catchUpFilter = CatchUpFilter()
     var origins = OriginLags()
-    var writes = WriteFailures()
     /// The problems that the store reported when it was opened.
     var storeProblems: [String] = []
     var keptFiles: [KeptFile] = []
@@ -27,7 +26,6 @@ struct NodeMonitor {
     private(set) var auditLog = AuditLog()
     private(set) var snapshots = SnapshotMonitor()
     private var foreignNodes = ForeignNodeLog()
-    private var hadClone = false
 
     /// - Parameters:
     ///   - bound: the address of the node's socket.
@@ -86,7 +84,6 @@ struct NodeMonitor {
         case .clusterIdentityChanged: break
         case .audited(let status): auditLog.update(with: status, now: now, logger)
         case .resolveClone(let resolution):
-            hadClone = true
             guard let address = resolution.address else {
                 return logger.error(
                     "another process had this node's actor ID: the machine or its database was cloned",
@@ -126,26 +123,17 @@ struct NodeMonitor {
 
     func lag99(now: Instant) -> Duration? { lag.percentile99(now: now) }
 
-    /// The connectivity problems between this node and other members, apart from members that are down.
-    func obstacles(_ observation: NodeObservation) -> [Symptom] {
-        let unreachable = addresses.unreachable(observation.members, own: actor, isAlone: observation.isAlone).map { actor, holder in
+    /// The members that cannot be reached because of their advertised addresses.
+    func obstacles(among members: [Member], isAlone: Bool) -> [String] {
+        addresses.unreachable(members, own: actor, isAlone: isAlone).map { actor, holder in
             "the member \(actor) advertises the address of \(holder), so no peer can reach it: give each node its own gossip.external_addr"
-        }
-        let alone = observation.isolationProblem.map { [Symptom(.cutOff, $0, about: "alone")] } ?? []
-        return (unreachable + families.problems(observation.members)).map { Symptom(.cutOff, $0) } + alone
+        } + families.problems(members)
     }
 
-    /// All symptoms that this value knows of.
-    func symptoms(_ observation: NodeObservation) -> [Symptom] {
-        var symptoms = obstacles(observation)
+    /// The problems of addresses, certificates and files, which a `Host` does not know.
+    func symptoms(among members: [Member], isAlone: Bool) -> [Symptom] {
+        var symptoms = obstacles(among: members, isAlone: isAlone).map { Symptom(.cutOff, $0) }
         symptoms += certificates.problems.map { Symptom(.certificate, $0) }
-        let twin = "another process had this node's actor ID: the machine or its database was cloned; see the log for details"
-        let others: [(kind: HealthProblem.Kind, subject: String, text: String?)] = [
-            (.other, "twin", hadClone ? twin : nil),
-            (writes.isLockedOut ? .other : .disk, "writes", writes.problem), (.unapplied, "schema", observation.deferredVersionsProblem),
-            (.unapplied, "held", observation.refusal), (.differingRows, "open", observation.audit.openText),
-        ]
-        symptoms += others.compactMap { each in each.text.map { Symptom(each.kind, $0, about: each.subject) } }
         return symptoms + (storeProblems + keptFiles.filter(\.isThere).map(\.description)).map { Symptom(.other, $0) }
     }
 }

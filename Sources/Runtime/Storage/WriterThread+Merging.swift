@@ -31,9 +31,6 @@ extension WriterThread {
 
     // Deferred versions and held values, as of the writer's last turn.
 
-    var waitingVersions: Int { state.withLock { $0.waitingVersions } }
-    var waitingReason: String? { state.withLock { $0.waitingReason } }
+    var backlog: StoreBacklog { state.withLock { $0.backlog } }
     var missingTables: [String] { state.withLock { $0.missingTables } }
-    var heldValues: Int { state.withLock { $0.heldValues } }
-    var pauseProblems: [Symptom] { state.withLock { $0.pauseProblems } }
 }

@@ -28,13 +28,8 @@ final class WriterThread: Sendable {
         var pagePause = Duration.zero
         var maintenanceSteps: UInt64 = 0
         var longestMaintenanceStep = Duration.zero
-        /// The number of deferred versions, and what one of them needs from the schema.
-        var waitingVersions = 0
-        var waitingReason: String?
+        var backlog = StoreBacklog.empty
         var missingTables: [String] = []
-        /// The number of held values and rows, which the tables cannot store as written.
-        var heldValues = 0
-        var pauseProblems: [Symptom] = []
         /// `Store.derivedDataProblems`
         var derivedDataProblems: [String] = []
         /// Set while the thread waits for a client's next request instead of the event loop.

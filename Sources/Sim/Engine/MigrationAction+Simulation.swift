@@ -7,6 +7,7 @@ extension MigrationAction: SimulatedFault {
         for host in nodes.map({ simulation.hosts[$0] }) {
             if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             if case .statements = source {
+                simulation.agents?.recovery.sent(.ddl, to: host)
                 let reason = host.isUp && host.pausedBy == 0 ? "did not finish it" : "was not running"
                 simulation.referee.noteRefusal(of: firing, "node:\(host.index) \(reason)", replacing: false)
             }
@@ -69,6 +70,7 @@ private struct MigratingClient {
             }
         if store.clusterRecordRevision != before { simulation.agents?.availability.changedSchema(at: host) }
         simulation.faultEffects.mark(firing)
+        if isScripted { simulation.agents?.recovery.accepted(.ddl, by: host) }
         simulation.chargeSyncs(to: host)
         if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
         // The checks read the store, which a disk fault may prevent. The transaction must be announced in any case.

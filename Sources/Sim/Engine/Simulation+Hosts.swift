@@ -58,7 +58,9 @@ extension Simulation {
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
             host.process = Process(core: core, store: store, queries: queries)
-            if agents != nil { host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile) }
+            if agents != nil {
+                host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile, now: clock.now)
+            }
             if agents != nil, sqlRunner != nil || scenario.origin != nil { host.openSession(on: store, dialect: scenario.dialect) }
             store.migrations.broker = host.process?.agent?.migration.take
             host.upSince = clock.now
@@ -110,6 +112,7 @@ extension Simulation {
         referee.started(host, in: self)
         confirmations?.checkStart(of: host)
         agents?.availability.started(host)
+        agents?.recovery.started(host)
         mirror(at: host, isStarting: true)
         deliver(.started, to: host)
         if agents != nil { scheduleListeners(at: host) }

@@ -75,6 +75,10 @@ extension Simulation {
         var marks = faultEffects
         marks.add(transport.network.marks)
         referee.marks = marks
+        for node in oracle.exemptExpiredDeletions() {
+            agents?.findings.allow(
+                .differences, ifReported: .unappliedWrites, by: [node], since: clock.now, "node:\(node) lacks transactions")
+        }
         referee.finish(self)
         trust?.finish()
         let ofAgents = agents?.finish() ?? []

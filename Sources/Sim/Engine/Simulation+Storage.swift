@@ -61,6 +61,7 @@ extension Simulation {
         case .failed(let reason):
             timeline.trace.record(number: .max)
             if case .apply(let chunks, _) = task { host.trust?.denials.take(unmerged: chunks) }
+            if task.kind == .apply || task.kind == .saveMembers { host.process?.core.handle(.writeFailed(reason), now: clock.now) }
             if !storeFailed(at: host, reason) { stores.failures.append("node:\(host.index) at \(clock.now): \(reason)") }
         }
         // The failure may have ended the process.

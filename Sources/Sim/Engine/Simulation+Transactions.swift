@@ -100,6 +100,7 @@ extension Simulation {
             referee.metrics.transactionsRefused += 1
             referee.acknowledged.recordUncertain(host: writer, rows: transaction.rows)
         }
+        if error.isOutOfSpace { host.process?.core.handle(.writeFailed("\(error)"), now: clock.now) }
         // An earlier failure in the group may already have ended the process.
         if host.isUp, !storeFailed(at: host, "\(error)") {
             stores.failures.append("node:\(host.index) at \(clock.now): a transaction failed: \(error)")
@@ -111,6 +112,7 @@ extension Simulation {
         referee.metrics.transactionsAcknowledged += 1
         if let client = transaction.own { sqlRunner?.tally.done(client, changed: outcome.version != nil) }
         if let workload = transaction.watchedWorkload { referee.workloads.succeeded(workload) }
+        if !transaction.statements.isEmpty { agents?.recovery.accepted(.write, by: host) }
         if transaction.isInitial { sqlRunner?.tally.wroteInitialRows() }
         if let position = outcome.position, let positions = agents?.positions,
             let request = positions.answered(with: position, wanting: transaction.confirmations, at: host)

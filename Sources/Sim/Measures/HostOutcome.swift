@@ -37,6 +37,7 @@ package struct HostOutcome: Sendable {
     package var refusedJoins: UInt64 = 0
     package var keptRevocations: UInt64 = 0
     package var rejoined: UInt64 = 0
+    package var recovered: UInt64 = 0
 
     package init() {}
 
@@ -77,6 +78,7 @@ package struct HostOutcome: Sendable {
         metric("host.refused_joins", "new machines whose token was refused") { $0.refusedJoins },
         metric("host.kept_revocations", "revocations that a starting host had stored, and its database had lost") { $0.keptRevocations },
         metric("host.rejoined", "hosts that ran with an expired certificate, and had to be members at the end") { $0.rejoined },
+        metric("host.recovered", "hosts that acknowledged a write after the deadline of `checks.recovery`") { $0.recovered },
     ]
 
     private static func metric(
@@ -114,6 +116,7 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case rejoining = "admitted hosts rejoin"
     case syncedWrites = "no write is seen before its sync"
     case finishedTransactions = "a cancellation undoes only itself"
+    case recovery = "every host recovers"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -147,6 +150,7 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .syncedWrites: ("nobody learns of a local write before it is on disk", "a write was visible before its sync")
         case .finishedTransactions:
             ("a cancellation leaves other clients’ finished transactions intact", "a cancellation undid another client’s transaction")
+        case .recovery: ("after the faults, every host is ready and healthy and accepts writes", "a host did not recover from the faults")
         case .rejoining: ("every admitted host rejoins by itself while a signer is left", "an admitted host stayed locked out")
         }
     }

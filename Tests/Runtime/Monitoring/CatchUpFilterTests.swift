@@ -66,19 +66,6 @@ struct PresenceTests {
         #expect(catchUpFilter.counts(.seconds(8), of: alice, now: at(49)))
     }
 
-    @Test("write failures: they count until something is written, and a probe reports that only when no other writer tries")
-    func writeFailures() {
-        var writes = WriteFailures()
-        #expect(writes.problem == nil && !writes.needsProbe(now: at(100)))
-        let hasChanged = [writes.failed("database or disk is full", now: at(100)), writes.failed("disk quota exceeded", now: at(110))]
-        #expect(hasChanged == [true, false])
-        #expect(writes.problem?.contains("quota") == true)
-        #expect(!writes.needsProbe(now: at(125)))
-        #expect(writes.needsProbe(now: at(130)))
-        writes.succeeded()
-        #expect(writes.problem == nil)
-    }
-
     @Test("cause log: each subject has causes of its own")
     func subjects() {
         var log = RepeatedFailureLog()

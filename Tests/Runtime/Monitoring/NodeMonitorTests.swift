@@ -50,31 +50,4 @@ import Testing
         }
         #expect(watch.snapshots.progress == nil)
     }
-
-    @Test("monitor: other schema files are advised only where a table or column is known to be missing")
-    func advice() {
-        #expect(NodeObservation(waitingVersions: 2).deferredVersionsProblem?.contains("patina reload") == false)
-        #expect(
-            NodeObservation(waitingVersions: 2, waitingReason: "unknown table t").deferredVersionsProblem?.contains("patina reload") == true
-        )
-    }
-
-    @Test("monitor: one thing that waits is not many")
-    func singular() {
-        let (one, two) = (NodeObservation(waitingVersions: 1, heldValues: 1), NodeObservation(waitingVersions: 2, heldValues: 2))
-        #expect(
-            one.deferredVersionsProblem?.hasPrefix("1 transaction from") == true && one.refusal?.hasPrefix("1 value or row from") == true)
-        #expect(
-            two.deferredVersionsProblem?.hasPrefix("2 transactions from") == true && two.refusal?.hasPrefix("2 values or rows from") == true
-        )
-    }
-
-    @Test("monitor: a snapshot transfer, and being alone, are problems")
-    func problems() {
-        var watch = watch()
-        #expect(watch.symptoms(NodeObservation()) == [])
-        watch.observe(.resolveClone(CloneResolution(step: .renumber, floor: 1, copy: 1, address: nil)), now: .zero)
-        let problems = watch.symptoms(NodeObservation(isAlone: true, expectsOthers: true)).map(\.text)
-        #expect(problems.map { $0.prefix(23) } == ["no other member respond", "another process had thi"])
-    }
 }

@@ -16,6 +16,7 @@ final class AgentChecks {
     let handovers: HandoverChecker
     let reads: ReadChecker
     let positions: PositionChecker
+    let recovery: RecoveryChecker
     /// Nil unless the scenario has services. Unlike the checks, it takes part in the run.
     var services: ServiceCluster?
     let findings: AgentFindings
@@ -35,6 +36,7 @@ final class AgentChecks {
         migrations = MigrationChecker(findings, scenario: scenario, hosts: hosts)
         handovers = HandoverChecker(findings, hosts: hosts)
         reads = ReadChecker(findings, scenario: scenario, hostCount: hosts.count, oracle: oracle)
+        recovery = RecoveryChecker(findings, scenario: scenario)
         positions = PositionChecker(findings, hosts: hosts)
     }
 
@@ -77,8 +79,9 @@ final class AgentChecks {
     func checkPeriodically() {
         drops.checkPeriodically()
         services?.checkPeriodically()
+        for host in hosts where !host.isUp || host.pausedBy > 0 { recovery.check(host, problems: nil) }
         for host in hosts where host.isUp && !host.isStalled {
-            findings.readStatus(of: host)
+            recovery.check(host, problems: findings.readStatus(of: host))
             availability.checkIsolation(of: host)
             tokens.check(host)
         }
@@ -95,6 +98,7 @@ final class AgentChecks {
     func finish() -> [SimulationReport.CheckResult] {
         checkPeriodically()
         let running = hosts.filter(\.isUp)
+        recovery.finish(members: running)
         drops.finish(members: running)
         if !reads.isSuspended { migrations.finish(members: running) }
         for host in running {

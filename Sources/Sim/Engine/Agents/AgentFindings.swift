@@ -5,8 +5,21 @@ import PatinaSimMeasures
 /// What the checks of a scenario with an agent's defaults have found so far.
 final class AgentFindings {
     /// Something that a host's status may report.
-    enum Report: Hashable {
-        case repeatedIdentities, purgedKeys, differingRows, lostSchemaChange, unseenWrites
+    enum Report: CaseIterable {
+        case repeatedIdentities, purgedKeys, differingRows, unappliedWrites, lostSchemaChange, unseenWrites
+
+        func matches(_ problem: Symptom) -> Bool {
+            switch self {
+            case .repeatedIdentities: problem.subject.hasPrefix(Symptom.identitiesSubject)
+            case .purgedKeys: problem.subject == Symptom.lateKeysSubject
+            // A repair says nothing about the rows that still differ.
+            case .differingRows:
+                problem.kind == .differingRows && problem.subject != "repaired" || problem.subject == Symptom.undeclaredSubject
+            case .unappliedWrites: ["refused ", "outdated ", "withheld", "table "].contains { problem.subject.hasPrefix($0) }
+            case .lostSchemaChange: problem.subject.hasPrefix(Symptom.lostRevertSubject)
+            case .unseenWrites: problem.subject.hasPrefix(Symptom.unseenSubject)
+            }
+        }
     }
 
     var outcome = HostOutcome()
@@ -35,22 +48,14 @@ final class AgentFindings {
     }
 
     /// Reads the status of a host, as an operator's monitoring would.
-    func readStatus(of host: SimulatedHost) {
-        guard let process = host.process, let controllers = process.core.controllers else { return }
-        let refusals = Symptom.refusals(process.node.refusedWrites, among: [], isWaitingNamed: false, now: clock.now)
-        for symptom in controllers.symptoms + refusals {
-            if symptom.subject.hasPrefix(Symptom.identitiesSubject) { reports[.repeatedIdentities, default: [:]][host.index] = clock.now }
-            if symptom.subject == Symptom.lateKeysSubject { reports[.purgedKeys, default: [:]][host.index] = clock.now }
-            if symptom.subject.hasPrefix(Symptom.lostRevertSubject) { reports[.lostSchemaChange, default: [:]][host.index] = clock.now }
-            if symptom.subject.hasPrefix(Symptom.unseenSubject) { reports[.unseenWrites, default: [:]][host.index] = clock.now }
-            if symptom.kind == .differingRows || symptom.subject == Symptom.undeclaredSubject {
-                reports[.differingRows, default: [:]][host.index] = clock.now
-            }
+    @discardableResult
+    func readStatus(of host: SimulatedHost) -> [Symptom] {
+        guard let agent = host.process?.agent else { return [] }
+        let problems = agent.status.read(at: host, now: clock.now)
+        for report in Report.allCases where problems.contains(where: report.matches) {
+            reports[report, default: [:]][host.index] = clock.now
         }
-        // An agent reports open rows and paused tables too.
-        if !process.node.auditStatus.unresolved.isEmpty || process.store?.isPausing == true {
-            reports[.differingRows, default: [:]][host.index] = clock.now
-        }
+        return problems
     }
 
     /// - Parameter removed: the hosts that were removed. They may have taken the evidence of their losses with them.

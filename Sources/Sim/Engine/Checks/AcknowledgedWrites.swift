@@ -110,6 +110,17 @@ package struct AcknowledgedWrites {
         for write in unified(writes) { exempted.insert(RowKey(table: write.table, key: write.key)) }
     }
 
+    /// Excludes the rows that a client has deleted, and some versions with their rows.
+    mutating func exemptDeletedRows(andVersions excused: [ActorID: IntervalSet]) {
+        func isExcused(_ entry: Entry) -> Bool {
+            versions[entry.host].flatMap { excused[$0.actor]?.contains(entry.version ?? 0) } == true
+        }
+        // unordered: the result is a set.
+        let keys = rows.filter { $0.value.contains { $0.isDeletion || isExcused($0) } }.keys
+        exempted.formUnion(keys)
+        versions = versions.mapValues { ($0.actor, $0.versions.subtracting(excused[$0.actor] ?? IntervalSet())) }
+    }
+
     /// Records a transaction that may or may not have committed.
     mutating func recordUncertain(host: Int, rows written: [RowWrite]) {
         for write in unified(written) {

@@ -22,9 +22,11 @@ final class AgentProcess {
     var urgentWrites = 0
     /// `HostOutput.delayWrites`
     var delaysWrites = false
+    var status: SimulatedStatus
     let migration = PendingMigration()
 
-    init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile) {
+    init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile, now: Instant) {
+        status = SimulatedStatus(settings.health, now: now)
         schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)
         let past = database.past
         identities = IdentityAllocator(

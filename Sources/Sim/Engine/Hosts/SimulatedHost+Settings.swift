@@ -16,6 +16,7 @@ extension SimulatedHost {
         )
         (host.availability, host.keyRetention, host.schema) = (settings.availability, settings.keyRetention, scenario.schema)
         (host.runsControllers, host.withheld, host.mutant) = (machine.isAgent, withheldFeatures, machine.mutant?.ofHost)
+        if host.mutant == .neverReadyAgain, processID == 0 { host.mutant = nil }
         host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey || credentials != nil)
         host.store.wallClock = { wall.nanoseconds }
         (host.store.identity, host.store.simulated, host.store.synchronous) = (identity, true, machine.synchronous)

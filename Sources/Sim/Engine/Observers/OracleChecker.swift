@@ -16,11 +16,14 @@ final class OracleChecker {
     private let referee: Referee
     /// True if some host is or will be a clone, which may use a version number a second time.
     private let hasClones: Bool
+    /// The versions that a host may lack. Never iterated.
+    private var refused: Versions = [:]
 
     init(scenario: Scenario, faults: FaultPlan, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
         hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         log.tombstoneRetention = scenario.node.machine.tombstoneRetention
+        log.exemptsDeletedRows = !scenario.node.checksExpiredDeletions
     }
 
     func record(_ chunks: [Chunk], version: UInt64, by host: SimulatedHost) {
@@ -47,8 +50,27 @@ final class OracleChecker {
         }
     }
 
-    func check(losses: SchemaLosses) {
-        guard referee.checks.watches(.matchesOracle) else { return }
+    /// With `checks.expired_deletions = false`, exempts the deleted rows from the final checks, and the transactions that some live hosts
+    /// have and others have refused or withheld. Returns the hosts that lack such a transaction, which must report that.
+    func exemptExpiredDeletions() -> [Int] {
+        guard log.exemptsDeletedRows else { return [] }
+        var lacking: Set<Int> = []
+        let known = knownVersions
+        for actor in known.keys.sorted() {
+            for version in log.versions(of: actor) where known[actor]?.contains(version) == true {
+                let without = hosts.filter { $0.ledger?.isComplete(actor, version) == false }
+                if without.isEmpty { continue }
+                log.exemptRows(of: actor, version)
+                refused[actor, default: IntervalSet()].insert(version)
+                lacking.formUnion(without.map(\.index))
+            }
+        }
+        referee.acknowledged.exemptDeletedRows(andVersions: refused)
+        return lacking.sorted()
+    }
+
+    /// The versions that any live node has.
+    private var knownVersions: Versions {
         var known: [ActorID: IntervalSet] = [:]
         for host in hosts {
             guard let ledger = host.process?.store?.ledger else { continue }
@@ -56,13 +78,20 @@ final class OracleChecker {
                 if let complete = ledger[actor]?.complete { known[actor, default: IntervalSet()].insert(complete) }
             }
         }
+        return known
+    }
+
+    func check(losses: SchemaLosses) {
+        guard referee.checks.watches(.matchesOracle) else { return }
+        let known = knownVersions
         let actors = known.keys.sorted()
         let outcome = log.outcome { known[$0] ?? IntervalSet() }
         var (compared, tables) = (0, 0)
         for host in hosts {
             guard let store = host.process?.store else { continue }
             let isCurrent = actors.allSatisfy { actor in
-                (known[actor] ?? IntervalSet()).subtracting(store.ledger[actor]?.complete ?? IntervalSet()).isEmpty
+                (known[actor] ?? IntervalSet()).subtracting(refused[actor] ?? IntervalSet())
+                    .subtracting(store.ledger[actor]?.complete ?? IntervalSet()).isEmpty
             }
             guard isCurrent else { continue }
             compared += 1
@@ -105,6 +134,11 @@ final class OracleChecker {
             let cursor = try reader.prepare(Statement("SELECT \(columns) FROM \(WorkloadTable.quote(table.name))"))
             var rows: [(key: [Value], values: [Value])] = []
             while let row = try cursor.next() { rows.append((Array(row.prefix(keys.count)), Array(row.dropFirst(keys.count)))) }
+            var outcome = outcome
+            if !refused.isEmpty {
+                // A known fault: audits repair nothing while the hosts' ledgers differ.
+                outcome.tables[index].exempt.formUnion(rows.filter { $0.values.contains(where: ForeignWriteAction.wrote) }.map(\.key))
+            }
             let lost = try lostVersions(of: table.name, columns: table.columns, at: host, losses: losses)
             let difference = outcome.difference(
                 table: index, columns: checked, rows: rows,

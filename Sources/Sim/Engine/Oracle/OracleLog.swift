@@ -19,6 +19,10 @@ package struct OracleLog {
     var mutation: OracleMutation?
     /// How long nodes keep tombstones; nil means forever.
     var tombstoneRetention: Duration?
+    /// Rows are exempt from the comparison once they have been deleted.
+    var exemptsDeletedRows = false
+    /// The keys of the exempt rows, by table. Never iterated.
+    private var exempt: [Int: Set<[Value]>] = [:]
 
     /// Records a committed version.
     ///
@@ -42,11 +46,22 @@ package struct OracleLog {
                     row: name, writer: writer, version: version, length: row.causalLength, sentinel: row.sentinel?.sequence, cells: cells)
                 event.written = chunk.timestamp.unixNanoseconds
                 events.append(event)
+                if exemptsDeletedRows, row.causalLength > 1 { exempt[table, default: []].insert(name.key) }
                 if writes[name]?.last.map({ $0 != (writer, version) }) ?? true { writes[name, default: []].append((writer, version)) }
             }
         }
         written[writer][version] = (again ? written[writer][version] ?? [] : []) + events
     }
+
+    /// Exempts the rows that a version wrote from the comparison.
+    mutating func exemptRows(of actor: ActorID, _ version: UInt64) {
+        for event in actors.firstIndex(of: actor).flatMap({ written[$0][version] }) ?? [] {
+            exempt[event.row.table, default: []].insert(event.row.key)
+        }
+    }
+
+    /// The recorded versions of an actor, in ascending order.
+    func versions(of actor: ActorID) -> [UInt64] { actors.firstIndex(of: actor).map { written[$0].keys.sorted() } ?? [] }
 
     /// Whether the version was recorded.
     func knows(_ actor: ActorID, _ version: UInt64) -> Bool {
@@ -113,7 +128,8 @@ package struct OracleLog {
         let reach = tombstoneRetention.map { ($0 / 2).nanoseconds }
         let rule = OracleRule(ranks: actors.map { actor in actors.count { $0 < actor } }, mutation: mutation, reach: reach)
         var outcome = Outcome(tables: tables.map { Outcome.Table(name: $0.name, columns: $0.columns, keys: [], rows: [:], writes: [:]) })
-        for name in names {
+        for index in tables.indices { outcome.tables[index].exempt = exempt[index] ?? [] }
+        for name in names where exempt[name.table]?.contains(name.key) != true {
             let events = byRow[name] ?? []
             outcome.tables[name.table].writes[name.key] = events.map { event in
                 Outcome.Write(actor: actors[event.writer], version: event.version, columns: event.cells.map(\.column))
@@ -137,6 +153,8 @@ package struct OracleLog {
             package var rows: [[Value]: [Value?]]
             /// All writes to each row, by key.
             package var writes: [[Value]: [Write]]
+            /// The keys of the rows that are not compared.
+            var exempt: Set<[Value]> = []
         }
 
         /// One version's write to a row.
@@ -161,7 +179,7 @@ package struct OracleLog {
             mayLack: (_ writes: [Write], _ column: Int?) -> Bool = { _, _ in false }
         ) -> String? {
             let table = tables[index]
-            for (key, values) in present {
+            for (key, values) in present where !table.exempt.contains(key) {
                 guard let expected = table.rows[key] else {
                     if mayLack(table.writes[key] ?? [], nil) { continue }
                     return "table \(table.name) has a row \(shown(key)) that must not exist"

@@ -5,6 +5,7 @@ struct FeatureDraw {
     /// The retention of tombstones. Faults then come in two short windows, so that nothing is delayed by half of it.
     static let tombstoneRetention = Duration.seconds(44)
     private static let warmup = Duration.seconds(3)
+    private static let recoveryTime = Duration.seconds(45)
     private static let faultLength = Duration.milliseconds(200)...Duration.seconds(5)
 
     let enabled: [String]
@@ -37,7 +38,6 @@ struct FeatureDraw {
         heal = .seconds(hasTombstones ? 56 : hasCalmPeriod ? 68 : end + 6)
         set("topology.nodes", "\(nodes)")
         set("run.warmup", Self.warmup)
-        drain(for: .seconds(50))
     }
 
     /// Lets the run go on for at least this long after the last fault.
@@ -48,9 +48,21 @@ struct FeatureDraw {
     }
 
     /// Allows for a timeout that a fault may leave running.
-    mutating func settle(within time: Duration) {
-        settling = max(settling ?? .zero, time)
-        drain(for: time + .seconds(5))
+    mutating func settle(within time: Duration) { settling = max(settling ?? .zero, time) }
+
+    /// Ends the run in liveness: once the cluster has had time to settle, clients write and change the schema at every host.
+    mutating func requireRecovery() {
+        let bound = max(settling ?? .zero, Self.recoveryTime)
+        func after(_ seconds: Int) -> String { "heal + \(Quantity.print(bound + .seconds(seconds)))" }
+        set("node.checks.recovery", bound)
+        drain(for: bound + .seconds(15))
+        let keys = ("keys", #"{ dist = "uniform", n = 1000 }"#)
+        workload("upsert", ("table", "services"), ("rate", "\(3 * nodes)/s"), keys, ("from", after(0)), ("to", after(2)))
+        guard has("shared-schema") || has("dropped-tables") else { return }
+        for node in 0..<nodes - (has("removals") ? 1 : 0) {
+            let sql = ("sql", #"["CREATE INDEX recovered_\#(node) ON items (name)"]"#)
+            fault("ddl", [("select", "node:\(node)"), ("at", after(2)), sql])
+        }
     }
 
     /// The host that is removed or lost for good, if any is.

@@ -158,9 +158,9 @@ extension SwarmFeature {
                 draw.drain(for: .seconds(100))
                 // Nothing else finds a deletion that a running host has missed.
                 if !draw.has("audits") { draw.set("node.sync.audit_interval", "6s") }
-                // The manual allows the rows to differ then. The implicit checks require a status that says so.
-                draw.lift(
-                    .always(.matchesOracle), .always(.noAcknowledgedWriteLost), .eventually(.converged, after: .init(.heal), within: .zero))
+                // The manual allows some rows to differ then, if a status says so. The oracle still checks all others on every host.
+                draw.set("node.checks.expired_deletions", "false")
+                draw.lift(.eventually(.converged, after: .init(.heal), within: .zero))
             }
             let keys = [("beyond", beyond), ("by", draw.pick("4s", "15s")), ("as", draw.pick("partition", "partition", "crash", "pause"))]
             draw.fault("absence", at: .seconds(4 + draw.random.below(7)), keys)

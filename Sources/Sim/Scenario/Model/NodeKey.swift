@@ -59,6 +59,8 @@ struct NodeKey: Sendable {
         duration("availability.error_time", \.availability.errorTime),
         duration("availability.restart_time", \.availability.restartTime),
         duration("availability.write_delay", \.availability.writeDelay),
+        duration("checks.recovery", \.recoveryTime),
+        flag("checks.expired_deletions", \.checksExpiredDeletions),
         NodeKey(name: lifetimeKey, example: "whole seconds from 10s to 1000h, like \"20s\", or \"none\"") { value, settings in
             guard case .string(let text) = value else { return false }
             let time = Quantity.duration(text)?.components

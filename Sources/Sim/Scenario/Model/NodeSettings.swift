@@ -14,6 +14,10 @@ public struct NodeSettings: Hashable, Sendable {
     package var availability = AvailabilitySettings()
     package var dropRetention = SharedSchemaOptions().dropRetention
     package var keyRetention = KeyValueTable.retention
+    /// How long after `heal` the host must have recovered. Zero turns that check off.
+    package var recoveryTime = Duration.zero
+    /// If false, the checks of rows leave out those that may differ after an absence beyond the retention of tombstones.
+    package var checksExpiredDeletions = true
     /// The lifetime of the hosts' certificates; nil if the cluster has no CA.
     package var certificateSeconds: Int?
 

@@ -9,6 +9,7 @@ extension Scenario {
             draw.random = root.fork("draws \(feature.name)")
             feature.draw(&draw)
         }
+        draw.requireRecovery()
         var base = self
         base.swarm = SwarmSettings()
         base.about = "Seed \(seed) of \(name), with the features: \(features.isEmpty ? "none" : draw.enabled.joined(separator: ", "))."

@@ -1,5 +1,3 @@
-import PatinaAccess
-import PatinaLogging
 import PatinaProtocol
 
 /// Turns symptoms into health problems: tracks when each began, logs its start and end, and keeps its text stable.
@@ -25,6 +23,7 @@ struct HealthProblemTracker {
 
     init(resolveDelay: Duration) { self.resolveDelay = resolveDelay }
 
+    var symptoms: [Symptom] { entries.map(\.symptom) }
     var healthProblems: [HealthProblem] { entries.map { HealthProblem($0.symptom.kind, $0.symptom.text, since: $0.since) } }
 
     /// Opens, refreshes and resolves problems to match the symptoms of one sample.
@@ -32,8 +31,9 @@ struct HealthProblemTracker {
     /// - Parameters:
     ///   - wall: milliseconds since 1970.
     ///   - ignored: a kind for which no new problem is opened now.
-    mutating func update(with symptoms: [Symptom], ignoring ignored: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ logger: Logger)
-    {
+    mutating func update(
+        with symptoms: [Symptom], ignoring ignored: HealthProblem.Kind? = nil, now: Instant, wall: Int64, _ log: HealthMonitor.Log
+    ) {
         for index in entries.indices { entries[index].absentSince = entries[index].absentSince ?? now }
         for symptom in symptoms {
             if let index = entries.firstIndex(where: { $0.symptom.kind == symptom.kind && $0.symptom.subject == symptom.subject }) {
@@ -41,16 +41,16 @@ struct HealthProblemTracker {
             } else if symptom.kind != ignored {
                 entries.append(
                     Entry(symptom: symptom, since: wall - symptom.age.milliseconds, began: now - symptom.age, textUpdatedAt: now))
-                logger.warning("health problem: \(symptom.text)", metadata: ["kind": symptom.kind.rawValue])
+                log(.warning, "health problem: \(symptom.text)", ["kind": symptom.kind.rawValue])
             }
         }
         entries.removeAll { [resolveDelay] entry in
             guard let absentSince = entry.absentSince, now - absentSince >= resolveDelay else { return false }
             // The problem may only have dropped out of the limited list, so do not log it as resolved.
             if symptoms.contains(where: { $0.kind == entry.symptom.kind && $0.subject == Symptom.rest }) { return true }
-            logger.notice(
-                "health problem resolved",
-                metadata: [
+            log(
+                .notice, "health problem resolved",
+                [
                     "kind": entry.symptom.kind.rawValue, "lasted": Symptom.words(absentSince - entry.began), "was": entry.symptom.text,
                 ])
             return true

@@ -1,10 +1,10 @@
-// Goal: a node says that it is behind when it is, and by how much; and how long writes take, by origin, in bounded memory.
-// Method: looks and lags at given times.
+// Goal: a node says that it is behind when it is, and by how much.
+// Method: samples at given times.
 
 import PatinaProtocol
 import Testing
 
-@testable import PatinaRuntime
+@testable import PatinaHost
 
 @Suite struct ArrearsTests {
     private let writer = ActorID(high: 1, low: 1)
@@ -74,44 +74,12 @@ import Testing
 
     @Test("behind: versions in flight are not reported as missing, unless the node is catching up")
     func lacking() {
-        var (own, lack) = (OwnHealth(missingVersions: 5), MissingVersionSummary())
+        var (meter, lack) = (ReplicationLagMeter(), MissingVersionSummary())
+        lack.versions = 5
         lack.spans[writer] = 1...5
-        own.lagMeter.update(with: lack, now: .zero)
-        #expect(own.lacking(hasCaughtUp: true) == 0 && own.lacking(hasCaughtUp: false) == 5)
-        own.lagMeter.update(with: lack, now: .zero + .seconds(3))
-        #expect(own.lacking(hasCaughtUp: true) == 5)
-    }
-
-    private func origins(of count: UInt64, regions: UInt64) -> OriginLags {
-        var origins = OriginLags()
-        let rows = (0..<count).map { number in
-            let record = MemberRecord(actor: ActorID(high: 1, low: number), address: Address(ipv4: 1, port: 1), generation: 1)
-            return MemberChanges.Row(
-                record: record, state: .alive, attributes: MemberAttributes(region: "r\(number % regions)"), roundTripClass: nil)
-        }
-        origins.show(MemberChanges(rows: rows))
-        return origins
-    }
-
-    @Test("lags by origin: median and tail of each host and region, for two minutes")
-    func lags() {
-        var origins = origins(of: 3, regions: 2)
-        for number in 0..<100 { origins.record(.microseconds(number < 90 ? 1_000 : 64_000), of: writer, now: .zero) }
-        let expected = [ArrivalLag.Origin.region("r1"), .host(writer)].map {
-            ArrivalLag($0, median: .microseconds(1_024), percentile99: .microseconds(65_536))
-        }
-        let (early, late) = (origins.lags(now: .zero + .seconds(100)), origins.lags(now: .zero + .seconds(150)))
-        #expect(early == expected && late == [])
-        // The totals outlive the window.
-        origins.record(.milliseconds(270), of: writer, now: .zero + .seconds(150))
-        #expect(origins.totals.mapValues(\.count) == ["r1": 101] && origins.totals["r1"]?.sum == .seconds(1))
-    }
-
-    @Test("lags by origin: a large cluster has those of regions only, and of a bounded number")
-    func large() {
-        var origins = origins(of: 200, regions: 100)
-        for number in 0..<200 { origins.record(.milliseconds(1), of: ActorID(high: 1, low: UInt64(number)), now: .zero) }
-        let found = origins.lags(now: .zero).map(\.origin)
-        #expect(found == (0..<OriginLags.regionLimit).map { .region("r\($0)") })
+        meter.update(with: lack, now: .zero)
+        #expect(meter.lacking(hasCaughtUp: true) == 0 && meter.lacking(hasCaughtUp: false) == 5)
+        meter.update(with: lack, now: .zero + .seconds(3))
+        #expect(meter.lacking(hasCaughtUp: true) == 5)
     }
 }

@@ -1,4 +1,3 @@
-import PatinaHost
 import PatinaProtocol
 
 /// Detects that the database's disk is nearly full, or will be soon.
@@ -15,10 +14,10 @@ struct DiskSpaceDetector {
     mutating func update(free: UInt64, of path: String, _ settings: HealthSettings, now: Instant) -> [Symptom] {
         isLow = free < settings.freeBytes + (isLow ? settings.freeBytes / Self.margin : 0)
         trend.add(free, now: now)
-        if let rates = trend.rates, let slowest = rates.max() {
-            let notice = settings.diskNotice / Duration.seconds(1)
-            let mean = rates.reduce(0, +) / Double(rates.count)
-            isFilling = isFilling ? -mean * notice * 2 > Double(free) : -slowest * notice > Double(free)
+        // What the disk would lose within the notice, at the rate of each part.
+        let losses = trend.steps?.map { -$0.change * Int128(settings.diskNotice.milliseconds) / Int128($0.time.milliseconds) }
+        if let losses, let least = losses.min() {
+            isFilling = (isFilling ? 2 * losses.reduce(0, +) / Int128(losses.count) : least) > Int128(free)
         }
         let advice = "free some space or enlarge the disk, because writes fail when it is full"
         var symptoms: [Symptom] = []

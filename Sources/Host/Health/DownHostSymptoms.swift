@@ -1,4 +1,3 @@
-import PatinaAccess
 import PatinaProtocol
 import PatinaStore
 

@@ -1,16 +1,30 @@
 // Goal: each detector reports its health problem, clears it, and ignores what only resembles it.
 // Method: it is shown numbers at given times; the times at which it says something are compared.
 
-import PatinaAccess
 import PatinaProtocol
 import Testing
 
-@testable import PatinaRuntime
+@testable import PatinaHost
 
 @Suite struct HealthDetectorTests {
     private let settings = HealthSettings()
 
     // MARK: Disk
+
+    @Test("write failures: they count until something is written, and a probe reports that only when no other writer tries")
+    func writeFailures() {
+        var writes = WriteFailures()
+        #expect(writes.problem == nil && !writes.needsProbe(now: instantAt(100)))
+        let hasChanged = [
+            writes.failed("database or disk is full", now: instantAt(100)), writes.failed("disk quota exceeded", now: instantAt(110)),
+        ]
+        #expect(hasChanged == [true, false])
+        #expect(writes.problem?.contains("quota") == true)
+        #expect(!writes.needsProbe(now: instantAt(125)))
+        #expect(writes.needsProbe(now: instantAt(130)))
+        writes.succeeded()
+        #expect(writes.problem == nil)
+    }
 
     @Test("disk: low free space is reported until there is clearly more")
     func littleRoom() {

@@ -24,9 +24,9 @@ package struct HealthSettings: Hashable, Sendable {
     package init() {}
 
     /// The interval between background samples.
-    var period: Duration { min(.seconds(3), max(.milliseconds(250), min(behind, memory, readingPeriod * 2) / 4)) }
+    package var period: Duration { min(.seconds(3), max(.milliseconds(250), min(behind, memory, readingPeriod * 2) / 4)) }
 
     /// The intervals between samples of subscriptions, and of tables.
-    var readingPeriod: Duration { min(.seconds(30), max(.milliseconds(250), min(subscriber / 2, tablePeriod))) }
+    package var readingPeriod: Duration { min(.seconds(30), max(.milliseconds(250), min(subscriber / 2, tablePeriod))) }
     var tablePeriod: Duration { tableGrowth / (Trend.parts * 4) }
 }

@@ -7,22 +7,21 @@ struct Trend {
 
     private let part: Duration
     /// Oldest first and at least `part` apart. There are at most `parts + 1`.
-    private var samples: [(at: Instant, value: Double)] = []
+    private var samples: [(at: Instant, value: Int128)] = []
 
-    init(window: Duration) { part = window / Self.parts }
+    init(window: Duration) { part = max(window / Self.parts, .milliseconds(1)) }
 
     mutating func add(_ value: UInt64, now: Instant) {
         if let last = samples.last, now - last.at < part { return }
         if samples.count > Self.parts { samples.removeFirst() }
-        samples.append((now, Double(value)))
+        samples.append((now, Int128(value)))
     }
 
-    /// The change per second in each part, oldest first; nil until the window is full.
-    var rates: [Double]? {
-        guard samples.count > Self.parts else { return nil }
-        return zip(samples, samples.dropFirst()).map { ($1.value - $0.value) / (($1.at - $0.at) / Duration.seconds(1)) }
+    /// The change in each part and that part's length, oldest first; nil until the window is full.
+    var steps: [(change: Int128, time: Duration)]? {
+        samples.count > Self.parts ? zip(samples, samples.dropFirst()).map { ($1.value - $0.value, $1.at - $0.at) } : nil
     }
 
     /// The values at both ends of the window.
-    var ends: (first: Double, last: Double) { (samples.first?.value ?? 0, samples.last?.value ?? 0) }
+    var ends: (first: Int128, last: Int128) { (samples.first?.value ?? 0, samples.last?.value ?? 0) }
 }

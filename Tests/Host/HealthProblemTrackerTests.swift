@@ -1,13 +1,11 @@
 // Goal: a health problem opens once, closes once, and keeps its text while only numbers change.
 // Method: a tracker, or a whole monitor, is given symptoms at set times; its health problems and its log are compared.
 
-import PatinaAccess
-import PatinaLogging
 import PatinaProtocol
 import Synchronization
 import Testing
 
-@testable import PatinaRuntime
+@testable import PatinaHost
 
 /// So many seconds after the origin.
 func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
@@ -18,10 +16,8 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     }
 
     private let lines = Lines()
-    private var logger: Logger {
-        Logger(label: "test") { [lines] record in
-            if let kind = record.metadata["kind"] { lines.all.withLock { $0.append("\(kind) \(record.message)") } }
-        }
+    private var log: HealthMonitor.Log {
+        { [lines] _, text, metadata in lines.all.withLock { $0.append("\(metadata["kind"] ?? "") \(text)") } }
     }
     private var logged: [String] { lines.all.withLock { $0 } }
 
@@ -30,10 +26,10 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         var tracker = HealthProblemTracker(resolveDelay: .seconds(5))
         for second in 0..<20 {
             tracker.update(
-                with: second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), logger)
+                with: second % 4 == 0 ? [Symptom(.disk, "full")] : [], now: instantAt(second), wall: 1_000 + Int64(second), log)
             #expect(tracker.healthProblems == [HealthProblem(.disk, "full", since: 1_000)])
         }
-        tracker.update(with: [], now: instantAt(22), wall: 0, logger)
+        tracker.update(with: [], now: instantAt(22), wall: 0, log)
         #expect(tracker.healthProblems == [])
         #expect(logged == ["disk health problem: full", "disk health problem resolved"])
     }
@@ -42,7 +38,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     func steadiness() {
         var tracker = HealthProblemTracker(resolveDelay: .seconds(5))
         let texts = [(0, "9 left"), (30, "10 left"), (60, "7 left"), (61, "6 left"), (62, "none left")].map { second, text in
-            tracker.update(with: [Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, logger)
+            tracker.update(with: [Symptom(.disk, text, about: "room")], now: instantAt(second), wall: 0, log)
             return tracker.healthProblems.map(\.text)
         }
         #expect(texts == [["9 left"], ["9 left"], ["7 left"], ["7 left"], ["none left"]])
@@ -53,15 +49,15 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
     func displaced() {
         var tracker = HealthProblemTracker(resolveDelay: .zero)
         let all = (0..<12).map { Symptom(.cutOff, "host-\($0)") }
-        tracker.update(with: [all[11]], now: instantAt(0), wall: 0, logger)
-        tracker.update(with: Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, logger)
+        tracker.update(with: [all[11]], now: instantAt(0), wall: 0, log)
+        tracker.update(with: Symptom.limited(all, more: "more"), now: instantAt(1), wall: 0, log)
         #expect(tracker.healthProblems.count == Symptom.namedLimit + 1 && tracker.healthProblems.last?.text == "more: 2")
-        #expect(!logged.contains("cut_off trouble is over"))
+        #expect(!logged.contains("cut_off health problem resolved"))
     }
 
     @Test("health problems: being alone is a symptom at once, and a health problem only some time after a start or a stall")
     func isolationProblem() {
-        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        var watch = HealthMonitor(HealthSettings(), now: .zero, log: log)
         func isReported(at second: Int, isAlone: Bool = true) -> Bool {
             let problems = watch.take(
                 HealthMonitor.Sample(at: instantAt(second), wall: 0, symptoms: isAlone ? [Symptom(.cutOff, "x")] : []))
@@ -75,7 +71,7 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("health problems: a check that was overtaken, or is of a node that has left, opens none")
     func stale() {
-        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        var watch = HealthMonitor(HealthSettings(), now: .zero, log: log)
         _ = watch.take(HealthMonitor.Sample(at: instantAt(2), wall: 0))
         _ = watch.take(HealthMonitor.Sample(at: instantAt(1), wall: 0, symptoms: [Symptom(.other, "x")]))
         _ = watch.take(HealthMonitor.Sample(at: instantAt(3), wall: 0, symptoms: [Symptom(.other, "x")], hasLeft: true))
@@ -84,14 +80,14 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
 
     @Test("health problems: repaired rows are reported for a while after each repair")
     func repaired() {
-        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        var watch = HealthMonitor(HealthSettings(), now: .zero, log: log)
         let checks: [(Int, UInt64)] = [(0, 0), (5, 2), (604, 2), (605, 2), (610, 3)]
         #expect(checks.map { watch.take(HealthMonitor.Sample(at: instantAt($0), wall: 0, repaired: $1)).count } == [0, 1, 1, 0, 1])
     }
 
     @Test("health problems: tables are read seldom, but at every turn while one is named")
     func purge() {
-        var watch = HealthMonitor(HealthSettings(), now: .zero, logger: logger)
+        var watch = HealthMonitor(HealthSettings(), now: .zero, log: log)
         _ = watch.take(HealthMonitor.Sample(at: .zero, wall: 0))
         func wantsMore(after rows: Int, hour: Int) -> Bool {
             var table = DatabaseStatistics.Table(name: "events")
@@ -102,21 +98,5 @@ func instantAt(_ seconds: Int) -> Instant { .zero + .seconds(seconds) }
         #expect((0...24).filter { wantsMore(after: 100_000 * $0, hour: $0) } == [24])
         #expect(!wantsMore(after: 5, hour: 25))
         #expect(watch.wantsTables(now: instantAt(26 * 3_600)))
-    }
-
-    @Test("health problems: a runtime logs one without being asked, and reports it with those of the listeners")
-    func runtime() async throws {
-        let directory = try TemporaryDirectory()
-        var configuration = RuntimeConfiguration.forTest(directory.file("a.db"))
-        configuration.healthSettings.freeBytes = 1 << 60
-        configuration.healthSettings.behind = .seconds(1)
-        let runtime = try await NodeRuntime.start(configuration, logger: logger)
-        try await eventually("the log has it") { logged.contains { $0.hasPrefix("disk health problem: the disk of") } }
-        runtime.addHealthCheck { [Symptom(.certificate, "it ends")] }
-        let healthProblems = await runtime.healthProblems()
-        #expect(healthProblems.map(\.kind) == [.disk, .certificate] && healthProblems.allSatisfy { $0.since != nil })
-        #expect(await runtime.status()?.problems.count == 2)
-        await runtime.shutdown()
-        #expect(await runtime.healthProblems() == [])
     }
 }

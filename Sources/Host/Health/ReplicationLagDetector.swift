@@ -1,4 +1,3 @@
-import PatinaHost
 import PatinaProtocol
 
 /// Detects that this node has lacked other nodes' writes for too long.

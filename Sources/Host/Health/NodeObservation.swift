@@ -1,8 +1,7 @@
 import PatinaProtocol
 
 /// The facts about a node at one moment from which health problems follow, with the texts of those problems.
-struct NodeObservation {
-    var members: [Member] = []
+package struct NodeObservation {
     /// No other member is present.
     var isAlone = false
     /// Bootstrap entries are configured, or the previous run knew other members.
@@ -13,18 +12,13 @@ struct NodeObservation {
     var foreignNode: Address?
     /// A hint about the advertised address.
     var addressHint: String?
-    /// The number of deferred versions, and what one of them needs from the schema.
-    var waitingVersions = 0
-    var waitingReason: String?
-    /// The number of held values and rows, which the tables cannot store as written.
-    var heldValues = 0
-    var audit = AuditStatus()
+    var backlog = StoreBacklog.empty
     /// What the node does not do until it has found a peer.
     var restriction: String?
     var isSchemaShared = false
 
     /// The likely reason why no peer responds; nil if one does, or none is expected.
-    var isolationProblem: String? {
+    package var isolationProblem: String? {
         guard isAlone, expectsOthers else { return nil }
         return [silence, addressHint, restriction].compactMap(\.self).joined(separator: "; ")
     }
@@ -44,12 +38,15 @@ struct NodeObservation {
 
     /// The problem text for deferred versions, which mostly lack a table or column; nil if there are none.
     var deferredVersionsProblem: String? {
+        let waitingVersions = backlog.waitingVersions
         guard waitingVersions > 0 else { return nil }
         let subject =
             waitingVersions == 1
             ? "1 transaction from another node is waiting" : "\(waitingVersions) transactions from other nodes are waiting"
         // There is no reason for versions that waited for a pause, or right after startup. The schema may then be correct.
-        guard let waitingReason else { return "\(subject) to be merged: if this persists, `patina debug db waiting` shows why" }
+        guard let waitingReason = backlog.waitingReason else {
+            return "\(subject) to be merged: if this persists, `patina debug db waiting` shows why"
+        }
         let advice =
             isSchemaShared
             ? "if this persists, `patina schema status` shows where the schema waits, and which host has undeclared tables"
@@ -60,6 +57,7 @@ struct NodeObservation {
 
     /// The problem text for held values; nil if there are none.
     var refusal: String? {
+        let heldValues = backlog.heldValues
         guard heldValues > 0 else { return nil }
         if heldValues == 1 {
             return "1 value or row from another node does not fit this node's tables: `patina debug db waiting` lists it with the reason; "

@@ -1,8 +1,7 @@
-import PatinaHost
 import PatinaProtocol
 
 /// Detects clock skew from writes whose timestamps are in this host's future. A late write proves nothing, so of two hosts only the one
-/// with the earlier clock notices. It is confined to the node's loop.
+/// with the earlier clock notices.
 struct ClockSkewDetector {
     /// The number of members tracked, which is enough to show whose clock is wrong.
     static let limit = 3
@@ -14,12 +13,12 @@ struct ClockSkewDetector {
     init(_ settings: HealthSettings) { (tolerance, memory) = (settings.clock.nanoseconds, settings.memory) }
 
     /// - Parameter wall: nanoseconds since 1970, read after the chunks have arrived.
-    mutating func update(with chunks: [Chunk], wall: Int64, now: @autoclosure () -> Instant) {
+    mutating func update(with chunks: [Chunk], wall: Int64, now: Instant) {
         let latest = HybridTimestamp(unixNanoseconds: wall &+ tolerance)
         for index in chunks.indices where chunks[index].timestamp > latest {
             // A postdated transaction shows the clock of another writer.
             guard chunks[index].timestamp != chunks[index].timestamp.postdated else { continue }
-            note(chunks[index].id.actor, by: .nanoseconds(chunks[index].timestamp.unixNanoseconds) - .nanoseconds(wall), now: now())
+            note(chunks[index].id.actor, by: .nanoseconds(chunks[index].timestamp.unixNanoseconds) - .nanoseconds(wall), now: now)
         }
     }
 

@@ -4,11 +4,11 @@ import PatinaProtocol
 ///
 /// A busy node lacks something in every sample, but not the same thing in two. Each sample therefore leaves a mark of what was missing, and
 /// the lag is the age of the oldest mark that is still open. The resolution is the sampling interval.
-struct ReplicationLagMeter {
+package struct ReplicationLagMeter {
     /// Beyond this many marks, every second one is dropped, so a longer lag is measured more coarsely.
     static let markLimit = 64
     /// A shorter lag is normal and is reported as zero.
-    static let least = Duration.seconds(2)
+    package static let least = Duration.seconds(2)
 
     private struct Mark {
         var at: Instant
@@ -29,15 +29,21 @@ struct ReplicationLagMeter {
 
     private var marks: [Mark] = []
     private var hasStoreDropped = false
-    private(set) var behind = Duration.zero
+    package private(set) var behind = Duration.zero
+    private(set) var missingVersions: UInt64 = 0
 
     /// Records that the store failed to write or refused chunks. They have left its queue and are still missing.
     mutating func storeDropped() { hasStoreDropped = true }
 
     /// The lag to report: that of the versions that arrived, or of those that are still missing if it is higher. Nil without either.
-    func reported(beside arrived: Duration?) -> Duration? { behind > arrived ?? .zero ? behind : arrived }
+    package func reported(beside arrived: Duration?) -> Duration? { behind > arrived ?? .zero ? behind : arrived }
 
-    mutating func update(with lack: MissingVersionSummary, now: Instant) {
+    /// The number of missing versions to report. A busy node nearly always lacks a few, and in a large cluster a report stays current for
+    /// minutes, so transient gaps are reported as zero.
+    package func lacking(hasCaughtUp: Bool) -> UInt64 { hasCaughtUp && behind == .zero ? 0 : missingVersions }
+
+    package mutating func update(with lack: MissingVersionSummary, now: Instant) {
+        missingVersions = lack.versions
         for index in marks.indices {
             if hasStoreDropped { marks[index].adopt(lack) }
             marks[index].lack.stored = lack.stored

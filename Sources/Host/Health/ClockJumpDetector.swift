@@ -1,10 +1,9 @@
-import PatinaHost
 import PatinaProtocol
 
 /// Detects steps of the wall clock by comparing it with the time since boot.
-struct ClockJumpDetector {
+package struct ClockJumpDetector {
     /// Both clocks at one moment, in nanoseconds.
-    struct Reading {
+    package struct Reading: Sendable {
         var wall: Int64
         var boot: Int64
     }
@@ -17,7 +16,7 @@ struct ClockJumpDetector {
     private var last: Reading?
     private var jump: (by: Duration, at: Instant)?
 
-    static func read(_ wallClock: () -> Int64) -> Reading? {
+    package static func read(_ wallClock: () -> Int64, against bootTime: () -> Int64) -> Reading? {
         let reading = (boot: bootTime(), wall: wallClock())
         return bootTime() - reading.boot < interruption ? Reading(wall: reading.wall, boot: reading.boot) : nil
     }

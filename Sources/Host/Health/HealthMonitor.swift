@@ -1,19 +1,19 @@
-import PatinaAccess
-import PatinaLogging
 import PatinaProtocol
 
 /// Turns periodic samples of a node into its list of health problems, using the detectors in this folder. It is a plain value without a
 /// loop, lock or clock.
-struct HealthMonitor {
+package struct HealthMonitor {
+    package typealias Log = @Sendable (HostOutput.Level, String, _ metadata: [String: String]) -> Void
+
     /// The state of the node at one moment.
-    struct Sample: Sendable {
+    package struct Sample: Sendable {
         var at: Instant
         /// Milliseconds since 1970.
         var wall: Int64
         /// The symptoms that are evident without history.
-        var symptoms: [Symptom] = []
-        var clocks: ClockJumpDetector.Reading?
-        var disk: (path: String, free: UInt64)?
+        package var symptoms: [Symptom] = []
+        package var clocks: ClockJumpDetector.Reading?
+        package var disk: (path: String, free: UInt64)?
         var hasCaughtUp = true
         var behind = Duration.zero
         var missingVersions: UInt64 = 0
@@ -29,7 +29,7 @@ struct HealthMonitor {
     static let lateness = Duration.seconds(5)
 
     private let settings: HealthSettings
-    private let logger: Logger
+    private let log: Log
     private var tracker: HealthProblemTracker
     private var disk = DiskSpaceDetector()
     private var jumps = ClockJumpDetector()
@@ -48,17 +48,19 @@ struct HealthMonitor {
     /// When the process started, or resumed after a stall.
     private var woke: Instant
 
-    init(_ settings: HealthSettings, now: Instant, logger: Logger) {
+    package init(_ settings: HealthSettings, now: Instant, log: @escaping Log) {
         self.settings = settings
-        self.logger = logger
+        self.log = log
         tracker = HealthProblemTracker(resolveDelay: settings.period)
         (sampledAt, woke, tablesRead) = (now, now, now)
     }
 
-    var healthProblems: [HealthProblem] { tracker.healthProblems }
+    package var healthProblems: [HealthProblem] { tracker.healthProblems }
+    /// The same problems, with their subjects.
+    package var reported: [Symptom] { tracker.symptoms }
 
     /// - Returns: the texts for the status field `problems`, with current numbers and without debouncing.
-    mutating func take(_ sample: Sample) -> [String] {
+    package mutating func take(_ sample: Sample) -> [String] {
         // Concurrent requests can deliver samples out of order. A stale one must not update the state.
         guard sample.at >= sampledAt, !sample.hasLeft else { return (sample.symptoms + remembered + growing + slow).map(\.text) }
         let (now, awake) = (sample.at, awake(at: sample.at))
@@ -77,22 +79,22 @@ struct HealthMonitor {
         // A host that was down before that is reported at once, so that its alert survives a rolling restart.
         let isOngoing = all.contains { $0.kind == .cutOff && $0.age > awake }
         let due = isEarly && isOngoing ? all.filter { $0.kind != .cutOff || $0.age > awake } : all
-        tracker.update(with: due, ignoring: isEarly && !isOngoing ? .cutOff : nil, now: now, wall: sample.wall, logger)
+        tracker.update(with: due, ignoring: isEarly && !isOngoing ? .cutOff : nil, now: now, wall: sample.wall, log)
         return all.map(\.text)
     }
 
     /// Whether a sample of the tables is due. That is rare, since it may need a scan, but frequent while a table is reported, so that a
     /// cleanup shows quickly.
-    func wantsTables(now: Instant) -> Bool { !growing.isEmpty || now - tablesRead >= settings.tablePeriod }
+    package func wantsTables(now: Instant) -> Bool { !growing.isEmpty || now - tablesRead >= settings.tablePeriod }
 
     /// Takes table statistics. Their symptoms appear with the next sample.
-    mutating func take(tables: [DatabaseStatistics.Table], now: Instant) {
+    package mutating func take(tables: [DatabaseStatistics.Table], now: Instant) {
         tablesRead = now
         growing = growth.update(with: tables, hasCaughtUp: hasCaughtUp, settings, now: now)
     }
 
     /// Takes subscription statistics. Their symptoms appear with the next sample.
-    mutating func take(subscriptions: [DatabaseStatistics.Subscription], now: Instant) {
+    package mutating func take(subscriptions: [DatabaseStatistics.Subscription], now: Instant) {
         let awake = awake(at: now)
         slow = subscribers.update(with: subscriptions, awake: awake, settings, now: now)
     }
@@ -109,6 +111,6 @@ struct HealthMonitor {
         return Symptom(
             .differingRows,
             "rows on this host differed from those of most other nodes and were repaired: check for programs that write to the "
-                + "database directly, and for disk faults (`patina debug db check`)")
+                + "database directly, and for disk faults (`patina debug db check`)", about: "repaired")
     }
 }

@@ -1,4 +1,3 @@
-import PatinaAccess
 import PatinaProtocol
 
 /// Detects subscriptions with a client that has stopped reading, or reads more slowly than changes arrive.

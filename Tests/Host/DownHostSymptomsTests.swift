@@ -1,10 +1,9 @@
 // Goal: operators learn which members are down, and since when.
 
-import PatinaAccess
 import PatinaProtocol
 import Testing
 
-@testable import PatinaRuntime
+@testable import PatinaHost
 
 @Suite struct DownHostSymptomsTests {
     private func host(_ number: UInt16, _ state: Member.State, port: UInt16? = nil, since: Int64 = 86_400_000) -> HostReport {

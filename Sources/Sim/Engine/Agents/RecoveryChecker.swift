@@ -1,0 +1,68 @@
+import PatinaHost
+import PatinaProtocol
+import PatinaSimScenario
+
+/// The liveness check. From `checks.recovery` after the faults have ended, each host that no fault took for good runs, is ready, accepts
+/// its clients' writes and DDL, and has no health problem that the scenario does not explain.
+final class RecoveryChecker {
+    enum Request: String, CaseIterable {
+        case write
+        case ddl = "DDL"
+    }
+
+    private let findings: AgentFindings
+    private let scenario: Scenario
+    private let lasting: [LastingProblem]
+    /// Every actor that has run, with its machine.
+    private var actors: [(id: ActorID, host: SimulatedHost)] = []
+    /// For each host, whether it has accepted any request of a kind since its deadline. Never iterated.
+    private var answers: [[Request: Bool]]
+
+    init(_ findings: AgentFindings, scenario: Scenario) {
+        (self.findings, self.scenario, lasting) = (findings, scenario, LastingProblem.all(in: scenario))
+        answers = Array(repeating: [:], count: scenario.topology.nodes)
+    }
+
+    private func isGone(_ host: SimulatedHost) -> Bool { host.isRemoved || host.heldDownBy > 0 }
+
+    private func isDue(_ host: SimulatedHost) -> Bool {
+        let bound = host.settings.recoveryTime
+        return bound > .zero && !isGone(host) && findings.clock.now >= .zero + (scenario.duration - scenario.drain + bound)
+    }
+
+    private func isExplained(_ problem: Symptom) -> Bool {
+        if lasting.contains(where: { $0.matches(problem) }) { return true }
+        guard problem.kind == .cutOff else { return false }
+        // The fault `remove` names only a machine's last actor, so an earlier one stays down.
+        return actors.contains { problem.subject == "\($0.id)" && isGone($0.host) && !($0.host.isRemoved && $0.id == $0.host.identity) }
+    }
+
+    func started(_ host: SimulatedHost) { if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host)) } }
+
+    func sent(_ request: Request, to host: SimulatedHost) {
+        if isDue(host), answers[host.index][request] == nil { answers[host.index][request] = false }
+    }
+
+    func accepted(_ request: Request, by host: SimulatedHost) { if isDue(host) { answers[host.index][request] = true } }
+
+    /// - Parameter problems: the host's status; nil if it does not answer.
+    func check(_ host: SimulatedHost, problems: [Symptom]?) {
+        guard isDue(host) else { return }
+        guard let problems else { return findings.violated(.recovery, "node:\(host.index) does not run") }
+        let lacksWrites = AgentFindings.Report.unappliedWrites.matches
+        if let problem = problems.first(where: { !isExplained($0) }) {
+            findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)")
+        } else if host.process?.core.controllers?.availability.current.isReady != true, !problems.contains(where: lacksWrites) {
+            findings.violated(.recovery, "node:\(host.index) is not ready" + problems.map { "; \($0.text)" }.joined())
+        }
+    }
+
+    func finish(members: [SimulatedHost]) {
+        for host in members where isDue(host) {
+            if answers[host.index][.write] == true { findings.outcome.recovered += 1 }
+            for request in Request.allCases where answers[host.index][request] == false {
+                findings.violated(.recovery, "node:\(host.index) has accepted no \(request.rawValue) since it should have recovered")
+            }
+        }
+    }
+}

@@ -1,4 +1,3 @@
-import CSQLite
 import PatinaProtocol
 import RandomCases
 import Testing
@@ -107,8 +106,7 @@ final class RightsTests {
         }
         #expect(ask("SELECT if(id, v) FROM mine; -- if(1, 2)") == "mine 1")
         // SQLite takes it as it is written, and not as CASE.
-        let hasOwn = sqlite3_libversion_number() >= 3_048_000
-        #expect(ask("SELECT if(ALL 1, 2)").hasPrefix(hasOwn ? "2" : "error: a call of if"))
+        #expect(ask("SELECT if(ALL 1, 2)").hasPrefix("error: a call of if"))
     }
 
     @Test("rights: who may write and not read inserts, and nothing else")

@@ -8,9 +8,11 @@ import Synchronization
 
 /// Thread-safe access to a runtime's `HealthMonitor`. It also adds the symptoms that the node's loop does not know of.
 final class SharedHealthMonitor: Sendable {
+    struct Check { let symptoms: @Sendable () -> [Symptom] }
+
     let monitor: Mutex<HealthMonitor>
     /// The health checks that the agent has added.
-    let others = Mutex<[@Sendable () -> [Symptom]]>([])
+    let others = Mutex<[Check]>([])
     let schemaFailure = Mutex<SchemaFailure?>(nil)
     private let watchdog: Watchdog
     private let path: String?
@@ -26,7 +28,7 @@ final class SharedHealthMonitor: Sendable {
         var sample = sample
         // Only the number of seconds changes, so the text without digits identifies the problem.
         sample.symptoms += watchdog.overdue.map { Symptom(.other, $0, about: $0.filter { !$0.isNumber }) }
-        sample.symptoms += others.withLock { $0 }.flatMap { $0() }
+        sample.symptoms += others.withLock { $0 }.flatMap { $0.symptoms() }
         if let failure = schemaFailure.withLock({ $0 }) { sample.symptoms.append(failure.symptom) }
         if let path, let free = Files.freeBytes(at: path) { sample.disk = (path, free) }
         return (monitor.withLock { [sample] in $0.take(sample) }, sample.disk?.free)
@@ -42,7 +44,7 @@ extension NodeRuntime {
 
     /// Adds a source of health problems. `symptoms` is called often, on any thread, and must not block.
     package func addHealthCheck(_ symptoms: @escaping @Sendable () -> [Symptom]) {
-        healthMonitor.others.withLock { $0.append(symptoms) }
+        healthMonitor.others.withLock { $0.append(SharedHealthMonitor.Check(symptoms: symptoms)) }
     }
 
     /// Samples subscriptions periodically until the node stops, and tables less often, because they may need a scan.

@@ -26,7 +26,7 @@ struct LastingProblem {
             // The remaining entries are known faults of the product. Delete each with its fix.
             (.other, "table ", hasExpiredDeletions && has("table-pause")),
             (.differingRows, "repaired", has("clone") && has("restore-backup", "disk-rollback")),
-            (.cutOff, "isolated", has("join")),
+            (.cutOff, "isolated", has("join") || has("permanent-crash") && has("wipe")),
         ]
         return table.filter(\.isExplained).map { LastingProblem(kind: $0.kind, subject: $0.subject) }
     }

@@ -34,7 +34,7 @@ import Testing
         arguments: [
             (#"kind = "clock-step", select = "node:1", by = "10s""#, "jump"),
             (#"kind = "clock-step", select = "node:0", by = "10s""#, "apart"),
-            (#"kind = "partition-one", select = "node:1", for = "forever""#, "alone"),
+            (#"kind = "partition-one", for = "forever""#, "alone"),
             (#"kind = "table-pause", select = "node:0", for = "forever""#, "table items"),
             (#"kind = "clone", select = "node:2", of = "node:1", for = "1s""#, "twin"),
         ])

@@ -43,6 +43,10 @@ import Testing
         #expect(call("regexp_match", String(repeating: "a", count: 200), "(a*)*b") == "NULL")
     }
 
+    @Test(arguments: ["jsonb_set", "jsonb_insert"]) func pathsHaveOneDimension(function: String) {
+        #expect(call(function, "{}", "{{a},{b}}", "1", "true") == "2202E")
+    }
+
     @Test func ambiguousGroupsAreRefused() {
         #expect(call("regexp_match", "weeknights", "(week|wee)(night|knights)") == "{wee,knights}")
         #expect(call("regexp_match", "ab", "(a|ab)(b?)") == "0A000")

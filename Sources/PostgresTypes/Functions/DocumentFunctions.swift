@@ -186,7 +186,11 @@ enum DocumentFunctions {
         return try rebuilt(document.kind, members)
     }
 
+    /// The document that a call changes. An array of keys is checked first, as in PostgreSQL.
     private static func container(_ call: FunctionArguments) throws -> PostgresJSON {
+        if call.types[1].isArray, try call.array(1).dimensions.count > 1 {
+            throw PostgresError("2202E", "wrong number of array subscripts")
+        }
         let document = try call.document(0)
         guard document.isContainer else { throw PostgresError.invalidArgument("cannot change a part of a scalar") }
         return document

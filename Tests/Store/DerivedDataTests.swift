@@ -66,7 +66,8 @@ final class DerivedDataTests {
         try writeWithOtherSQLite(schema, "INSERT INTO t (id, v) VALUES (1, -1), (2, \(Self.overflow))")
         try open(schema).close()
         let store = try open(schema)
-        #expect(store.derivedDataProblems.count == 1)
+        // A virtual column fails by itself, and in its index.
+        #expect(store.derivedDataProblems.count == (schema.contains("g AS") && !schema.contains("STORED") ? 2 : 1))
         #expect(store.takeDerivedDataEvents().contains { $0.contains("\"id\" = ") && $0.contains("2") && $0.contains("integer overflow") })
         #expect(try store.text("SELECT id FROM t WHERE id = 1 AND \(condition)") == ["1"])
         try store.run("DELETE FROM t WHERE id = 2")

@@ -98,6 +98,19 @@ def test_misread_defaults(workspace: Workspace) -> None:
     agent.cli("db", "check")
 
 
+def test_values_without_clocks(workspace: Workspace) -> None:
+    """Cells without a clock that have too many values to come from the default keep them."""
+    table = "CREATE TABLE t (id INTEGER PRIMARY KEY{});"
+    agent = Agent(workspace, "a", schema=table.format("")).start()
+    agent.client().execute("INSERT INTO t VALUES (1), (2), (3)")
+    (agent.directory / "schema.sql").write_text(table.format(", rate REAL DEFAULT 0.5"))
+    agent.cli("reload")
+    agent.terminate()
+    run_with_other_sqlite(agent.database, OTHER_STAMP + "UPDATE t SET rate = id")
+    check_equal(agent.start().client().query("SELECT rate FROM t ORDER BY id"), [[1], [2], [3]], "the values")
+    wait_until(lambda: "column rate of table t has values that were never replicated" in agent.log_text(), 10, "the log names the column")
+
+
 def test_table_of_another_program(workspace: Workspace) -> None:
     """A backup is restored although a local table needs a function that the agent lacks. The other tables are still checked."""
     agent = Agent(workspace, "a", schema=TABLE + "CREATE INDEX plain ON t (price);").start()

@@ -117,8 +117,8 @@ def test_constant_null_tests(workspace):
         check_equal(found, ["2", "1", "2"], key)
 
 
-def start_with_oldest(workspace):
-    agent = Database(workspace)
+def start_with_oldest(workspace, agent=None):
+    agent = agent or Database(workspace)
     agent.patina = with_system_sqlite(workspace)
     if agent.patina == workspace.patina or not agent.start().client().scalar("SELECT sqlite_version()").startswith("3.40."):
         raise Skipped("needs SQLite 3.40 in the system, and another in the build")
@@ -163,6 +163,83 @@ def test_backup_of_older_library(workspace):
     check_equal(agent.start().client().query("SELECT v, n FROM typed"), [["http", "2"]], "the row that the table now rejects")
     wait_until(lambda: agent.cli("schema", "revert", drop, expect=None).returncode == 0, 60, "the revert", pause=0.5)
     check_equal(agent.client().query("SELECT s, g FROM d WHERE round(v, 2) = 2.67"), [[3.733487, 2.67]], "the reverted row")
+
+
+def check_backups(agent, old_backup):
+    """Stops the agent. Its backups from before and after the upgrade restore."""
+    new_backup = old_backup.with_name("new.db")
+    agent.cli("backup", new_backup)
+    agent.terminate()
+    for backup in (new_backup, old_backup):
+        agent.cli("restore", backup)
+
+
+def check_defaults_after_upgrade(workspace, agent, joining, unwritten):
+    """Rows 1 and 2 of `t` are older than `lat` and `price`, row 2 was updated since, and row 3 was inserted with the defaults of 3.40."""
+    agent.client().execute("UPDATE t SET v = 'z' WHERE id = 2", "INSERT INTO t (id) VALUES (3)")
+    backup = workspace.directory / "old.db"
+    agent.cli("backup", backup)
+    agent.terminate()
+    agent.patina = workspace.patina
+    query, rows = "SELECT id, lat, price FROM t {} ORDER BY id".format, [[1, *unwritten], [2, *unwritten], [3, 38.063917000000004, 2.68]]
+
+    def check_rows(host):
+        for source in ("NOT INDEXED", "INDEXED BY t_lat WHERE lat > 0"):
+            check_equal(host.client().query(query(source)), rows, f"the rows of {host.name}, {source}")
+
+    check_rows(agent.start())
+    joining.start()
+    wait_until(lambda: joining.cli("query", "SELECT count(price) FROM t", expect=None).stdout.strip() == "3", 60, "the rows", pause=0.2)
+    check_rows(joining)
+    joining.terminate()
+    agent.terminate()
+    agent.cli("debug", "db", "check")
+    check_backups(agent.start(), backup)
+    check_rows(agent.start())
+
+
+def test_defaults_of_shared_schema(workspace):
+    """Cells that were never written keep the value that 3.40 gave their column, on upgraded and new hosts, in indexes and in backups."""
+    agent = start_with_oldest(workspace)
+    agent.change(
+        f"CREATE TABLE t ({KEY}, v TEXT)", "INSERT INTO t VALUES (1, 'x'), (2, 'y')",
+        "ALTER TABLE t ADD COLUMN price REAL DEFAULT (round(2.675, 2))", "ALTER TABLE t ADD COLUMN lat REAL DEFAULT 38.063917",
+        "CREATE INDEX t_lat ON t (lat)")
+    check_defaults_after_upgrade(workspace, agent, Database(workspace, "joining", agent), [38.063917000000004, 2.68])
+
+
+def test_defaults_of_schema_files(workspace):
+    """With schema files, those cells get the default as the new SQLite computes it, whether their records have the column or not."""
+    table = f"CREATE TABLE t ({KEY}, v TEXT{{}});"
+    rebuilt = ", price REAL DEFAULT (round(2.675, 2))"
+    final = table.format(rebuilt + ", lat REAL DEFAULT 38.063917") + "CREATE INDEX t_lat ON t (lat);"
+    agent = start_with_oldest(workspace, Agent(workspace, "agent", schema=table.format("")))
+    agent.client().execute("INSERT INTO t VALUES (1, 'x'), (2, 'y')")
+    for schema in (table.format(rebuilt), final):
+        (agent.directory / "schema.sql").write_text(schema)
+        agent.cli("reload")
+    check_defaults_after_upgrade(workspace, agent, Agent(workspace, "joining", [agent], schema=final), [38.063917, 2.67])
+
+
+def test_virtual_column_becomes_null(workspace):
+    """A NOT NULL virtual column that the new SQLite computes as NULL is a problem until its row is corrected, and no damage in a backup."""
+    agent, backup = start_with_oldest(workspace), workspace.directory / "old.db"
+    agent.change(
+        f"""CREATE TABLE t ({KEY}, doc TEXT DEFAULT '{{"a":{{"b":0}},"a.b":0}}', g AS (doc ->> 'a.b') NOT NULL)""",
+        """INSERT INTO t VALUES (1, '{"a":{"b":1}}')""")
+    agent.cli("backup", backup)
+    agent.terminate()
+    agent.patina = workspace.patina
+
+    def is_reported():
+        return "columns of table t " in agent.client().request("GET", "/v1/status").text
+
+    check_backups(agent.start(), backup)
+    agent.start()
+    wait_until(is_reported, 20, "the table is a problem")
+    agent.change("""UPDATE t SET doc = '{"a.b":1}'""")
+    agent.cli("reload")
+    wait_until(lambda: not is_reported(), 20, "the problem is gone")
 
 
 def test_backport(workspace):

@@ -1,13 +1,13 @@
 import PatinaCore
 
-/// The stored data that SQL expressions computed: expression indexes, partial indexes, indexes on generated columns, stored generated
-/// columns, and values that a column has converted to its type. It can go stale when SQLite changes.
+/// The data that SQLite computed: generated columns, computed defaults (`UnwrittenCells`), the indexes on either, expression indexes,
+/// partial indexes, and values that a column has converted to its type. It can go stale when SQLite changes.
 ///
 /// Patina's own tables are left out, because they call no functions.
 struct DerivedData {
     let indexes: [StoredIndex]
-    /// The tables with such columns or values, in order of name. The virtual columns of a STRICT table count too, because SQLite has
-    /// checked their types only since 3.51.
+    /// The tables with generated columns or converted values, in order of name. Virtual columns count too, because the table may reject
+    /// their new values.
     private(set) var tables: [String] = []
 
     var isEmpty: Bool { indexes.isEmpty && tables.isEmpty }
@@ -21,8 +21,7 @@ struct DerivedData {
             """
             SELECT name FROM sqlite_schema AS t
             WHERE CASE WHEN type = 'table' AND rootpage > 0 AND \(Self.isOfApplication("name"))
-            THEN name IN (\(converting)) OR EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name)
-                WHERE hidden = 3 OR hidden = 2 AND (SELECT "strict" FROM pragma_table_list(t.name))) END ORDER BY name
+            THEN name IN (\(converting)) OR EXISTS (SELECT 1 FROM pragma_table_xinfo(t.name) WHERE hidden > 1) END ORDER BY name
             """)
         while try names.step() { tables.append(names.text(0)) }
     }
@@ -54,7 +53,7 @@ struct StoredIndex {
     /// The statement that creates it. For a constraint, this creates an equivalent index whose name lacks `sqlite_`.
     var definition: String
     var origin = IndexShape.Origin.created
-    /// True if the index's entries depend on SQL expressions.
+    /// True if the index's entries depend on SQL expressions or computed defaults.
     var isDerived = true
 
     /// The index's name after `Connection.convertUniqueConstraints`.
@@ -69,15 +68,26 @@ struct StoredIndex {
             """
             SELECT i.name, i.tbl_name, i.sql, l.origin, \(DerivedData.isOfApplication("i.name")) AND (l.partial OR EXISTS (
                 SELECT 1 FROM pragma_index_xinfo(i.name) AS x
-                WHERE x.key AND (x.cid = -2 OR x.cid IN (SELECT cid FROM pragma_table_xinfo(i.tbl_name) WHERE hidden > 1))))
+                WHERE x.key AND (x.cid = -2 OR x.cid IN (SELECT cid FROM pragma_table_xinfo(i.tbl_name) WHERE hidden > 1)))),
+                \(DerivedData.isOfApplication("i.name"))
             FROM sqlite_schema AS i CROSS JOIN pragma_index_list(i.tbl_name) AS l WHERE i.type = 'index' AND l.name = i.name ORDER BY i.name
             """)
         let columns = try connection.prepareUncached("SELECT name, coll, \"desc\" FROM pragma_index_xinfo(?1) WHERE key ORDER BY seqno")
+        let defaults = try connection.prepareUncached(
+            "SELECT c.dflt_value FROM pragma_index_info(?1) AS x JOIN pragma_table_xinfo(?2) AS c USING (cid) WHERE c.pk = 0")
         var indexes: [StoredIndex] = []
         while try rows.step() {
             var index = StoredIndex(
                 name: rows.text(0), table: rows.text(1), definition: rows.text(2),
                 origin: IndexShape.Origin(rawValue: rows.text(3)) ?? .created, isDerived: rows.integer(4) != 0)
+            if !index.isDerived, rows.integer(5) != 0 {
+                // SQLite computes the default again whenever it reads a record that is older than the column.
+                try defaults.bind(1, text: index.name)
+                try defaults.bind(2, text: index.table)
+                while try defaults.step() {
+                    if !defaults.isNull(0), ColumnShape.isComputed(default: defaults.text(0)) { index.isDerived = true }
+                }
+            }
             if index.origin == .unique {
                 try columns.bind(1, text: index.name)
                 var terms: [String] = []
@@ -131,8 +141,22 @@ struct StoredIndex {
     }
 }
 
+extension ColumnShape {
+    var hasComputedDefault: Bool { defaultText.map(Self.isComputed) ?? false }
+
+    /// False only for a default that is certain to have the same value in every SQLite: NULL, a 32-bit decimal integer, a blob, or a string
+    /// that cannot be converted to a number.
+    static func isComputed(default text: String) -> Bool {
+        if folded(text) == "null" || Int32(text).map({ String($0) }) == text { return false }
+        let tokens = SQLScanner.tokens(of: Array(text.utf8))
+        guard tokens.count == 1 else { return true }
+        let hasDigits = text.utf8.contains { (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }
+        return tokens[0].kind != .blob && (tokens[0].kind != .string || hasDigits)
+    }
+}
+
 extension TableShape {
-    /// Recomputing the stored generated columns.
+    /// Recomputing the generated columns and the `UnwrittenCells`.
     var derivedWork: GuardedWork { GuardedWork(deriving: sql, of: name) }
 }
 

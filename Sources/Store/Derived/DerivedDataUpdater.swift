@@ -10,10 +10,10 @@ struct DerivedState {
     static let eventLimit = 100
 
     var suspended: [StoredIndex] = []
-    /// Tables whose generated or converted columns could not all be recomputed.
+    /// Tables whose generated columns, converted values or unwritten cells could not all be recomputed.
     var staleTables: [String] = []
-    /// A `MisreadDefault` could not be corrected, so the next start has to try again.
-    var hasMisreadDefaults = false
+    /// Some `UnwrittenCells` had to wait for `UnsentRows`, so the next start has to rebuild again.
+    var isIncomplete = false
     var events: [String] = []
     var isRebuilding = false
     /// The start of the current period in nanoseconds of the wall clock, and the repairs in it.
@@ -44,7 +44,10 @@ final class DerivedDataUpdater {
         let fix = "The agent's log names the cause: fix it, then run `patina reload`"
         return declaredSuspended.map {
             "the index \($0.name) of table \($0.table) cannot be rebuilt and is suspended, so queries may be slower. \(fix)"
-        } + state.staleTables.map { "the generated or converted columns of table \($0) cannot be recomputed for all rows. \(fix)" }
+        }
+            + state.staleTables.map {
+                "the generated, converted or default values in columns of table \($0) cannot all be recomputed. \(fix)"
+            }
     }
 
     var isRebuilding: Bool { state.isRebuilding }
@@ -60,15 +63,14 @@ final class DerivedDataUpdater {
         guard !replica.options.simulated else { return }
         if try !DerivedStamp.isCurrent(connection, replica.actor, generation: generation) {
             if try !RebuildJournal(connection).progress().isEmpty { try changeDerivedData(owner) {} }
-            let data = try DerivedData(connection)
-            try rebuild(data.indexes, suspendsOnExhaustion: true, owner)
-            state.hasMisreadDefaults = try !correctMisreadDefaults(owner)
-            state.staleTables = data.tables
-            if data.tables.isEmpty { try stamp(owner) }
-            if !data.isEmpty {
+            let (indexes, tables) = (try DerivedData(connection).indexes, try derivedTables())
+            try rebuild(indexes, suspendsOnExhaustion: true, owner)
+            (state.staleTables, state.isIncomplete) = (tables, false)
+            if tables.isEmpty { try stamp(owner) }
+            if !indexes.isEmpty || !tables.isEmpty {
                 state.record(
                     "another SQLite or Patina version may have written this database: rebuilt its derived data with SQLite "
-                        + "\(SQLiteLibrary.version) (indexes: \(data.indexes.count), tables: \(data.tables.count))")
+                        + "\(SQLiteLibrary.version) (indexes: \(indexes.count), tables: \(tables.count))")
             }
         }
         try retryDerivedData(owner)
@@ -101,8 +103,17 @@ final class DerivedDataUpdater {
     func isDefined(_ work: GuardedWork) throws(StoreError) -> Bool {
         if declaredSuspended.contains(where: { $0.work == work }) { return true }
         for table in state.staleTables where try connection.shape(of: table)?.derivedWork == work { return true }
-        if try StoredIndex.all(connection).contains(where: { $0.work == work }) { return true }
-        return try MisreadDefault.all(connection).contains { $0.shape.derivedWork == work }
+        return try StoredIndex.all(connection).contains { $0.work == work }
+    }
+
+    /// The tables whose rows have derived data.
+    private func derivedTables() throws(StoreError) -> [String] {
+        var names = try DerivedData(connection).tables
+        let (known, listing) = (BytewiseSet(names.map(folded)), try SchemaListing(connection))
+        for table in catalog.tables where !known.contains(folded(table.name)) {
+            if let shape = try listing.shape(of: table.name), UnwrittenCells(of: table, shape) != nil { names.append(shape.name) }
+        }
+        return names
     }
 
     private var declaredSuspended: [StoredIndex] { state.suspended.filter { currentDefinition(of: $0) != nil } }
@@ -165,17 +176,17 @@ final class DerivedDataUpdater {
         }
     }
 
-    /// Recomputes stale stored columns and creates suspended indexes, as far as the rows allow it now.
+    /// Recomputes stale tables and creates suspended indexes, as far as the rows allow it now.
     func retryDerivedData(_ owner: some TransactionOwner) throws(StoreError) {
         if !state.staleTables.isEmpty {
             // DDL may have renamed them.
-            if catalog.isShared { state.staleTables = try DerivedData(connection).tables }
+            if catalog.isShared { state.staleTables = try derivedTables() }
             for table in state.staleTables {
-                guard let cause = try recomputeStoredColumns(of: table, owner) else {
+                guard let cause = try recompute(table, owner) else {
                     state.staleTables.removeAll { $0 === table }
                     continue
                 }
-                state.record("the generated or converted columns of table \(table) cannot all be recomputed: \(cause)")
+                state.record("the generated, converted or default values in columns of table \(table) cannot all be recomputed: \(cause)")
             }
             if state.staleTables.isEmpty { try stamp(owner) }
         }
@@ -202,39 +213,63 @@ final class DerivedDataUpdater {
     }
 
     /// Returns why some rows keep their old values; nil when all were recomputed. The table's indexes must be current.
-    private func recomputeStoredColumns(of table: String, _ owner: some TransactionOwner) throws(StoreError) -> String? {
-        guard let shape = try connection.shape(of: table), let column = shape.replicatedColumns.first ?? shape.keyColumns.first else {
-            return nil
-        }
+    private func recompute(_ table: String, _ owner: some TransactionOwner) throws(StoreError) -> String? {
+        guard let shape = try connection.shape(of: table) else { return nil }
         // Triggers of other programs must not fire, because the rows do not really change.
         _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 0)
         defer {
             _ = patina_sqlite3_db_config_flag(connection.handle, SQLITE_DBCONFIG_ENABLE_TRIGGER, 1)
             try? replica.settleTriggers()
         }
-        var cause: String?
         do throws(StoreError) {
-            // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
-            let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
-            try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
-                guard shape.columns.contains(where: { $0.kind != .ordinary }) else { return }
-                let stored = shape.columns.filter { $0.kind == .storedGenerated }.map(\.name)
-                let before = try connection.digests(of: stored, in: table)
-                cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
-                for (place, after) in try connection.digests(of: stored, in: table).enumerated() where after != before[place] {
-                    state.record(
-                        "the generated column \(stored[place]) of table \(table) has other values with SQLite \(SQLiteLibrary.version): "
-                            + "compare its expression with docs/reference/compatibility.md")
-                }
-            }
+            let (generated, unwritten) = (try recomputeGeneratedColumns(shape, owner), try writeUnwrittenCells(shape, owner))
+            // A row that its table now rejects would show defaults instead of its values.
+            if let cause = generated ?? unwritten { return cause }
         } catch {
             guard error.isOutOfResources || error.isCorruptIndex || error.isQuarantined else { throw error }
             return error.description
         }
-        try rebuild(try DerivedData(connection).indexes.filter { $0.table === shape.name }, suspendsOnExhaustion: true, owner)
-        // A row that its table now rejects would show defaults instead of its values.
-        if let cause { return cause }
         return try convertAgain(shape, owner)
+    }
+
+    /// Describes the first row that fails.
+    private func recomputeGeneratedColumns(_ shape: TableShape, _ owner: some TransactionOwner) throws(StoreError) -> String? {
+        guard shape.columns.contains(where: { $0.kind != .ordinary }), let column = shape.replicatedColumns.first ?? shape.keyColumns.first
+        else { return nil }
+        let (table, stored) = (shape.name, shape.columns.filter { $0.kind == .storedGenerated }.map(\.name))
+        // Any UPDATE recomputes all generated columns of its row, but maintains only the indexes that depend on what it sets.
+        let update = "UPDATE OR ABORT \(quoted(table)) SET \(quoted(column.name)) = \(quoted(column.name))"
+        var cause: String?
+        try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
+            let before = try connection.digests(of: stored, in: table)
+            cause = try connection.runForEachRow(update, of: shape, stopsAtFailure: false)
+            for (place, after) in try connection.digests(of: stored, in: table).enumerated() where after != before[place] {
+                state.record(
+                    "the generated column \(stored[place]) of table \(table) has other values with SQLite \(SQLiteLibrary.version): "
+                        + "compare its expression with docs/reference/compatibility.md")
+            }
+        }
+        guard !stored.isEmpty else { return cause }
+        try rebuild(try DerivedData(connection).indexes.filter { $0.table === table }, suspendsOnExhaustion: true, owner)
+        return cause
+    }
+
+    /// Describes the first row that fails.
+    private func writeUnwrittenCells(_ shape: TableShape, _ owner: some TransactionOwner) throws(StoreError) -> String? {
+        guard let table = catalog.table(named: shape.name), UnwrittenCells(of: table, shape) != nil else { return nil }
+        // Until those rows are sent, their clocks do not show which cells were written.
+        guard try !UnsentRows.mayExist(in: table, connection) else {
+            state.isIncomplete = true
+            return nil
+        }
+        var result: (events: [String], failure: String?) = ([], nil)
+        try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
+            // Beginning the transaction may have reloaded the catalog.
+            guard let table = catalog.table(named: shape.name), let cells = UnwrittenCells(of: table, shape) else { return }
+            result = try cells.write(replica.clocks)
+        }
+        for event in result.events { state.record(event) }
+        return result.failure
     }
 
     /// Converts the held originals again, as a host that joins now would. Returns the cause of a failure.
@@ -252,38 +287,8 @@ final class DerivedDataUpdater {
         }
     }
 
-    /// Writes the default into rows that never got a value and show a `MisreadDefault`. Returns false when that failed for a column.
-    private func correctMisreadDefaults(_ owner: some TransactionOwner) throws(StoreError) -> Bool {
-        var isComplete = true
-        for misread in try MisreadDefault.all(connection) {
-            // The unwritten cells of a declared table show their fill, which may differ from the default.
-            guard let known = catalog.table(named: misread.shape.name), known.declaration == nil else { continue }
-            let (table, column) = (misread.shape.name, misread.column)
-            do throws(StoreError) {
-                if let condition = misread.condition {
-                    guard try connection.integer("SELECT EXISTS (SELECT 1 FROM \(quoted(table)) NOT INDEXED WHERE \(condition))") != 0
-                    else { continue }
-                }
-                // The indexes may hold values from an earlier definition or another SQLite version.
-                try rebuild(try StoredIndex.all(connection).filter { $0.table === table }, suspendsOnExhaustion: false, owner)
-                guard let condition = misread.condition else { continue }
-                var count = 0
-                try changeDerivedData(owner, as: misread.shape.derivedWork) { () throws(StoreError) in
-                    try replica.clocks.flushOverlay()
-                    count = try SchemaEditor(replica).applyDefaults(of: [column], misread.shape, where: condition)
-                }
-                if count > 0 { state.record("corrected the default of column \(column) of table \(table) (rows: \(count))") }
-            } catch {
-                guard error.isRefusedValue || error.isOutOfResources || error.isCorruptIndex else { throw error }
-                state.record("the default of column \(column) of table \(table) is wrong in old rows, and cannot be corrected: \(error)")
-                isComplete = false
-            }
-        }
-        return isComplete
-    }
-
     private func stamp(_ owner: some TransactionOwner) throws(StoreError) {
-        guard !state.hasMisreadDefaults else { return }
+        guard !state.isIncomplete else { return }
         do throws(StoreError) {
             try owner.write(changesMemory: false) { () throws(StoreError) in
                 try DerivedStamp.write(connection, replica.actor, generation: generation)

@@ -9,7 +9,7 @@ import PatinaCore
 /// earlier Patina builds ignore it, and may have run the database with any SQLite since.
 enum DerivedStamp {
     /// Raise this when a SQL function that Patina defines or replaces changes a result, or starts or stops raising an error.
-    static let functionRevision = 2
+    static let functionRevision = 3
     static let key = "derived-by"
 
     /// Compile options change results too (`SQLITE_LIKE_DOESNT_MATCH_BLOBS`), and the C library computes `pow` and `sin`.
@@ -55,7 +55,10 @@ enum DerivedStamp {
     /// Carries the stamp over to a new opening, or removes it if a rebuild is needed. Runs in the transaction that counts the opening.
     static func advance(_ connection: Connection, _ actor: ActorID, from previous: UInt64, to generation: UInt64) throws(StoreError) {
         if try !isCurrent(connection, actor, generation: previous) {
-            guard try DerivedData(connection).isEmpty, try MisreadDefault.all(connection).isEmpty else { return try remove(connection) }
+            // Whether a replicated table has `UnwrittenCells` is known only when the catalog is loaded.
+            guard try connection.integer("SELECT count(*) FROM __patina_tables") == 0, try DerivedData(connection).isEmpty else {
+                return try remove(connection)
+            }
         }
         try write(connection, actor, generation: generation)
     }

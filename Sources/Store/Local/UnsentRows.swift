@@ -15,6 +15,12 @@ struct UnsentRows {
         try Bookkeeping.writeMeta(connection, mark(table), 1)
     }
 
+    /// True for a table of that kind until its rows are sent again.
+    static func mayExist(in table: Table, _ connection: Connection) throws(StoreError) -> Bool {
+        guard table.description.isKeyBehindVirtual else { return false }
+        return try Bookkeeping.readMeta(connection, mark(table.id)) == nil
+    }
+
     private let writer: LocalVersionWriter
     private var replica: ReplicaState { writer.replica }
     private let table: Table
@@ -25,9 +31,7 @@ struct UnsentRows {
     static func send(with writer: LocalVersionWriter, _ owner: some TransactionOwner) throws(StoreError) -> [String] {
         let replica = writer.replica
         var found: [Int] = []
-        for (index, table) in replica.catalog.tables.enumerated() where table.description.isKeyBehindVirtual {
-            if try Bookkeeping.readMeta(replica.connection, mark(table.id)) == nil { found.append(index) }
-        }
+        for (index, table) in replica.catalog.tables.enumerated() where try mayExist(in: table, replica.connection) { found.append(index) }
         if found.isEmpty { return [] }
         return try owner.write(changesMemory: true) { () throws(StoreError) in
             try replica.clocks.flushOverlay()

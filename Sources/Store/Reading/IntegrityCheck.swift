@@ -62,9 +62,8 @@ struct IntegrityCheck {
     private mutating func isTrue(_ message: String) throws(StoreError) -> Bool {
         if let known = verified[message] { return known }
         guard let violation = try IntegrityViolation(message, connection) else { return true }
-        // SQLite before 3.51 stored such values, so they are no damage.
-        if violation.isOfGeneratedType { expressionError = .statementRefused(message: message, sql: "") }
-        let isTrue = violation.isOfGeneratedType ? false : try violation.isTrue(connection)
+        if violation.isOfExpression { expressionError = .statementRefused(message: message, sql: "") }
+        let isTrue = violation.isOfExpression ? false : try violation.isTrue(connection)
         verified[message] = isTrue
         return isTrue
     }
@@ -93,8 +92,12 @@ private struct IntegrityViolation {
         return nil
     }
 
-    /// A generated column of a STRICT table has a value of another type.
-    var isOfGeneratedType: Bool { column.kind != .ordinary && kind.hasPrefix("non-") }
+    /// The value is what the column's expression gives, and so no damage. A virtual column has no stored value that could be damaged, and
+    /// SQLite before 3.51 stored generated values of any type in a STRICT table.
+    var isOfExpression: Bool {
+        let isType = kind.hasPrefix("non-")
+        return column.kind == .storedGenerated ? isType : column.kind != .ordinary && (isType || kind == "NULL")
+    }
 
     func isTrue(_ connection: Connection) throws(StoreError) -> Bool {
         let types: String

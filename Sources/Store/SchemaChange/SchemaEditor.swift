@@ -1,4 +1,3 @@
-import CSQLite
 import PatinaCore
 
 /// Changes replicated tables together with their clock tables, guards and bookkeeping, inside the open transaction.
@@ -54,15 +53,11 @@ struct SchemaEditor {
     }
 
     /// Writes the current default into rows that have no cell for these columns. All nodes then show the same value, regardless of when
-    /// they added the column. Returns the number of values written.
-    ///
-    /// - Parameter condition: an SQL condition that a row must also satisfy.
-    @discardableResult
-    func applyDefaults(of names: [String], _ shape: TableShape, where condition: String = "1") throws(StoreError) -> Int {
+    /// they added the column.
+    func applyDefaults(of names: [String], _ shape: TableShape) throws(StoreError) {
         // The old catalog has the columns' numbers in the clock records.
         guard let before = catalog.table(named: shape.name) else { preconditionFailure("only replicated tables are changed") }
         let defaults = DefaultValues()
-        var count = 0
         for name in names {
             guard let column = shape.column(named: name), let number = before.columnNumbers[name] else { continue }
             let value = try defaults.value(of: column, in: shape).value
@@ -73,8 +68,7 @@ struct SchemaEditor {
                 shape.keying == .packedKey
                 ? keys.enumerated().map { "\(quoted($1)) = ?\($0 + 2)" }.joined(separator: " AND ") : "\(rowid) = ?2"
             // As in a merge, a CHECK does not apply.
-            let update = try connection.prepareForMerge(
-                "UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row) AND \(condition)")
+            let update = try connection.prepareForMerge("UPDATE \(quoted(shape.name)) SET \(quoted(name)) = ?1 WHERE \(row)")
             let records = try connection.prepareUncached("SELECT key, clock FROM \(quoted(Table.clockTable(of: shape.name)))")
             while try records.step() {
                 let clock = try clocks.decode(records.blob(1)[...], before).clock
@@ -90,10 +84,8 @@ struct SchemaEditor {
                     try update.bind(2, records.integer(0))
                 }
                 try update.run()
-                count += Int(sqlite3_changes(connection.handle))
             }
         }
-        return count
     }
 
     /// Creates or alters one table, and its indexes.

@@ -76,7 +76,8 @@ public enum DatabaseCheck {
             if !outcome.violations.isEmpty, try !DerivedStamp.isCurrent(connection, actor, generation: outcome.generation),
                 try !DerivedData(connection).indexes.isEmpty
             {
-                outcome.violations.append("another SQLite may have built the indexes on expressions: the next start rebuilds them")
+                outcome.violations.append(
+                    "another SQLite may have built the indexes on expressions and defaults: the next start rebuilds them")
             }
         } catch {
             guard case .corrupt(let message) = error else { throw error }

@@ -99,15 +99,17 @@ def test_misread_defaults(workspace: Workspace) -> None:
 
 
 def test_values_without_clocks(workspace: Workspace) -> None:
-    """Cells without a clock that have too many values to come from the default keep them."""
+    """Cells without a clock keep the values that cannot come from their default, even if they all have the same one."""
     table = "CREATE TABLE t (id INTEGER PRIMARY KEY{});"
     agent = Agent(workspace, "a", schema=table.format("")).start()
-    agent.client().execute("INSERT INTO t VALUES (1), (2), (3)")
-    (agent.directory / "schema.sql").write_text(table.format(", rate REAL DEFAULT 0.5"))
+    agent.client().execute("INSERT INTO t VALUES (1), (2)")
+    columns = ", rate REAL DEFAULT 0.5, paid BOOLEAN DEFAULT FALSE, plan TEXT DEFAULT 'tier1', price REAL DEFAULT (round(2.5))"
+    (agent.directory / "schema.sql").write_text(table.format(columns))
     agent.cli("reload")
     agent.terminate()
-    run_with_other_sqlite(agent.database, OTHER_STAMP + "UPDATE t SET rate = id")
-    check_equal(agent.start().client().query("SELECT rate FROM t ORDER BY id"), [[1], [2], [3]], "the values")
+    run_with_other_sqlite(agent.database, OTHER_STAMP + "UPDATE t SET rate = 0.75, paid = 1, plan = 'gold', price = 7 + id")
+    rows = agent.start().client().query("SELECT rate, paid, plan, price FROM t ORDER BY id")
+    check_equal(rows, [[0.75, 1, "gold", 8], [0.75, 1, "gold", 9]], "the values")
     wait_until(lambda: "column rate of table t has values that were never replicated" in agent.log_text(), 10, "the log names the column")
 
 

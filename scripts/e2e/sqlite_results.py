@@ -1,5 +1,7 @@
 """Statements whose results depend on the version of SQLite, over HTTP and the PostgreSQL port."""
 
+import contextlib
+import sqlite3
 import sys
 
 from support import Agent, Skipped, check, check_equal, run, wait_until
@@ -219,6 +221,20 @@ def test_defaults_of_schema_files(workspace):
         (agent.directory / "schema.sql").write_text(schema)
         agent.cli("reload")
     check_defaults_after_upgrade(workspace, agent, Agent(workspace, "joining", [agent], schema=final), [38.063917, 2.67])
+
+
+def test_defaults_after_rollback(workspace):
+    """The index of a column that is newer than its rows stays right for the system's SQLite, which an earlier release uses."""
+    table = f"CREATE TABLE t ({KEY}{{}});"
+    agent = start_with_oldest(workspace, Agent(workspace, "agent", schema=table.format("")))
+    agent.client().execute("INSERT INTO t VALUES (1), (2)")
+    (agent.directory / "schema.sql").write_text(table.format(", lat REAL DEFAULT 38.063917") + "CREATE INDEX t_lat ON t (lat);")
+    agent.cli("reload")
+    agent.terminate()
+    agent.patina = workspace.patina
+    agent.start().terminate()
+    with contextlib.closing(sqlite3.connect(agent.database)) as database:
+        check_equal(database.execute("PRAGMA integrity_check(t)").fetchall(), [("ok",)], f"the table with SQLite {sqlite3.sqlite_version}")
 
 
 def test_virtual_column_becomes_null(workspace):

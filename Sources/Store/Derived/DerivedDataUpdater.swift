@@ -265,7 +265,9 @@ final class DerivedDataUpdater {
         var result: (events: [String], failure: String?) = ([], nil)
         try changeDerivedData(owner, as: shape.derivedWork) { () throws(StoreError) in
             // Beginning the transaction may have reloaded the catalog.
-            guard let table = catalog.table(named: shape.name), let cells = UnwrittenCells(of: table, shape) else { return }
+            let hasIndex = try DerivedData(connection).indexes.contains { $0.table === shape.name }
+            guard let table = catalog.table(named: shape.name), let cells = UnwrittenCells(of: table, shape, hasDerivedIndex: hasIndex)
+            else { return }
             result = try cells.write(replica.clocks)
         }
         for event in result.events { state.record(event) }

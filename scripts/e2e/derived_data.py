@@ -107,10 +107,10 @@ def test_values_without_clocks(workspace: Workspace) -> None:
     (agent.directory / "schema.sql").write_text(table.format(columns))
     agent.cli("reload")
     agent.terminate()
-    run_with_other_sqlite(agent.database, OTHER_STAMP + "UPDATE t SET rate = 0.75, paid = 1, plan = 'gold', price = 7 + id")
+    run_with_other_sqlite(agent.database, OTHER_STAMP + "UPDATE t SET rate = 0.75, paid = 1, plan = 'gold', price = 7")
     rows = agent.start().client().query("SELECT rate, paid, plan, price FROM t ORDER BY id")
-    check_equal(rows, [[0.75, 1, "gold", 8], [0.75, 1, "gold", 9]], "the values")
-    wait_until(lambda: "column rate of table t has values that were never replicated" in agent.log_text(), 10, "the log names the column")
+    check_equal(rows, [[0.75, 1, "gold", 7]] * 2, "the values")
+    wait_until(lambda: "in column rate, which was never replicated" in agent.log_text(), 10, "the log names the column")
 
 
 def test_table_of_another_program(workspace: Workspace) -> None:

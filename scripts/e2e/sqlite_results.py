@@ -167,6 +167,10 @@ def test_backup_of_older_library(workspace):
     check_equal(agent.client().query("SELECT s, g FROM d WHERE round(v, 2) = 2.67"), [[3.733487, 2.67]], "the reverted row")
 
 
+def is_reported(agent):
+    return "columns of table t " in agent.client().request("GET", "/v1/status").text
+
+
 def check_backups(agent, old_backup):
     """Stops the agent. Its backups from before and after the upgrade restore."""
     new_backup = old_backup.with_name("new.db")
@@ -176,7 +180,7 @@ def check_backups(agent, old_backup):
         agent.cli("restore", backup)
 
 
-def check_defaults_after_upgrade(workspace, agent, joining, unwritten):
+def check_defaults_after_upgrade(workspace, agent, joining, unwritten, repair=lambda: None):
     """Rows 1 and 2 of `t` are older than `lat` and `price`, row 2 was updated since, and row 3 was inserted with the defaults of 3.40."""
     agent.client().execute("UPDATE t SET v = 'z' WHERE id = 2", "INSERT INTO t (id) VALUES (3)")
     backup = workspace.directory / "old.db"
@@ -190,6 +194,7 @@ def check_defaults_after_upgrade(workspace, agent, joining, unwritten):
             check_equal(host.client().query(query(source)), rows, f"the rows of {host.name}, {source}")
 
     check_rows(agent.start())
+    repair()
     joining.start()
     wait_until(lambda: joining.cli("query", "SELECT count(price) FROM t", expect=None).stdout.strip() == "3", 60, "the rows", pause=0.2)
     check_rows(joining)
@@ -211,7 +216,7 @@ def test_defaults_of_shared_schema(workspace):
 
 
 def test_defaults_of_schema_files(workspace):
-    """With schema files, those cells get the default as the new SQLite computes it, whether their records have the column or not."""
+    """With schema files, those cells get the literal as the new SQLite reads it. An expression's earlier result stays, and is reported."""
     table = f"CREATE TABLE t ({KEY}, v TEXT{{}});"
     rebuilt = ", price REAL DEFAULT (round(2.675, 2))"
     final = table.format(rebuilt + ", lat REAL DEFAULT 38.063917") + "CREATE INDEX t_lat ON t (lat);"
@@ -220,7 +225,14 @@ def test_defaults_of_schema_files(workspace):
     for schema in (table.format(rebuilt), final):
         (agent.directory / "schema.sql").write_text(schema)
         agent.cli("reload")
-    check_defaults_after_upgrade(workspace, agent, Agent(workspace, "joining", [agent], schema=final), [38.063917, 2.67])
+
+    def repair():
+        wait_until(lambda: is_reported(agent), 10, "the problem")
+        agent.client().execute("REPLACE INTO t SELECT * FROM t WHERE id < 3")
+        agent.cli("reload")
+        wait_until(lambda: not is_reported(agent), 10, "the end of the problem")
+
+    check_defaults_after_upgrade(workspace, agent, Agent(workspace, "joining", [agent], schema=final), [38.063917, 2.68], repair)
 
 
 def test_defaults_after_rollback(workspace):
@@ -246,16 +258,12 @@ def test_virtual_column_becomes_null(workspace):
     agent.cli("backup", backup)
     agent.terminate()
     agent.patina = workspace.patina
-
-    def is_reported():
-        return "columns of table t " in agent.client().request("GET", "/v1/status").text
-
     check_backups(agent.start(), backup)
     agent.start()
-    wait_until(is_reported, 20, "the table is a problem")
+    wait_until(lambda: is_reported(agent), 20, "the table is a problem")
     agent.change("""UPDATE t SET doc = '{"a.b":1}'""")
     agent.cli("reload")
-    wait_until(lambda: not is_reported(), 20, "the problem is gone")
+    wait_until(lambda: not is_reported(agent), 20, "the problem is gone")
 
 
 def test_backport(workspace):

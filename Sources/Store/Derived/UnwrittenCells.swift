@@ -8,19 +8,9 @@ struct UnwrittenCells {
     /// The most characters of a value in a log message.
     private static let shownLimit = 60
 
-    /// The cells of one column that do not show its value.
-    private struct Finding {
-        /// One that the column's default explains.
-        var explained: Value?
-        /// The first two distinct others.
-        var others: [Value] = []
-    }
-
     private let table: Table
     /// The numbers of those columns.
     private let numbers: [Int]
-    /// For each, whether every SQLite version evaluates an expression for it, with a result that cannot be predicted.
-    private let isEvaluated: [Bool]
     /// For each, whether its value is also written where it already shows. An earlier SQLite may parse the default of a short record
     /// differently, and would then not find it in an index.
     private let isPinned: [Bool]
@@ -33,62 +23,42 @@ struct UnwrittenCells {
             return column.writesDefault || shape.column(named: column.name)?.hasComputedDefault == true
         }
         if numbers.isEmpty { return nil }
-        let columns = numbers.map { table.columns[$0] }
-        isEvaluated = columns.map { column in
-            // A literal has at most a sign beside it.
-            let text = shape.column(named: column.name)?.defaultText ?? ""
-            return table.declaration == nil && SQLScanner.tokens(of: Array(text.utf8)).count > 2
-        }
-        isPinned = columns.map {
-            if case .real(let number)? = $0.defaultValue { hasDerivedIndex && number != number.rounded() } else { false }
+        isPinned = numbers.map { number in
+            guard hasDerivedIndex, case .real(let value)? = table.columns[number].defaultValue else { return false }
+            return Int32(exactly: value) == nil
         }
     }
 
-    /// Writes the column's value into each of these cells that shows another result of its default. Any other value stays, because a
+    /// Writes the column's value into each of these cells that shows another reading of its default. Any other value stays, because a
     /// client may have written it before the column was replicated. The table's indexes must be current.
     ///
-    /// - Returns: messages for the log, and a description of the first row that the table rejected.
+    /// - Returns: messages for the log, and a description of the first row that has such a value or that the table rejected.
     func write(_ clocks: ClockTables) throws(StoreError) -> (events: [String], failure: String?) {
-        var (findings, hasCells) = (numbers.map { _ in Finding() }, false)
-        try forEachStaleRow(clocks) { _, _, cells in
-            hasCells = true
-            for (place, shown) in cells where !shown.isIdentical(to: value(at: place)) {
-                if isExplained(shown, at: place) {
-                    findings[place].explained = shown
-                } else if findings[place].others.count < 2, !findings[place].others.contains(where: { $0.isIdentical(to: shown) }) {
-                    findings[place].others.append(shown)
-                }
-            }
-        }
-        guard hasCells else { return ([], nil) }
-        // An earlier SQLite has given all rows the same result.
-        let replacesAll = numbers.indices.map { isEvaluated[$0] && findings[$0].others.count == 1 }
-        var (counts, failure): ([Int], String?) = (numbers.map { _ in 0 }, nil)
+        var corrected: [(earlier: Value, rows: Int)] = numbers.map { _ in (.null, 0) }
+        var failure: String?
         try forEachStaleRow(clocks) { rowid, key, cells throws(StoreError) in
-            let cells = cells.filter { replacesAll[$0.place] || isExplained($0.shown, at: $0.place) }
-            let places = cells.map(\.place)
-            guard !places.isEmpty else { return }
-            do throws(StoreError) { try update(places, rowid: rowid, key: key) } catch {
+            var row: String { "the row with the key \(key.map(Self.text).joined(separator: ", "))" }
+            if failure == nil, let (place, shown) = cells.first(where: { !isExplained($0.shown, at: $0.place) }) {
+                failure =
+                    "\(row) has the value \(Self.text(shown)) in column \(table.columns[numbers[place]].name), which was never replicated, "
+                    + "so other hosts may show \(Self.text(value(at: place))): write such rows again with REPLACE"
+            }
+            let cells = cells.filter { isExplained($0.shown, at: $0.place) }
+            guard !cells.isEmpty else { return }
+            do throws(StoreError) { try update(cells.map(\.place), rowid: rowid, key: key) } catch {
                 guard error.isRefusedValue else { throw error }
-                failure = failure ?? "the row with the key \(key.map(Self.text).joined(separator: ", ")) rejects its defaults (\(error))"
+                failure = failure ?? "\(row) rejects its defaults (\(error))"
                 return
             }
-            for (place, shown) in cells where !shown.isIdentical(to: value(at: place)) { counts[place] += 1 }
+            for (place, shown) in cells where !shown.isIdentical(to: value(at: place)) {
+                corrected[place] = (shown, corrected[place].rows + 1)
+            }
         }
-        return (numbers.indices.flatMap { events(at: $0, findings[$0], replacesAll: replacesAll[$0], written: counts[$0]) }, failure)
-    }
-
-    private func events(at place: Int, _ finding: Finding, replacesAll: Bool, written: Int) -> [String] {
-        let name = "column \(table.columns[numbers[place]].name) of table \(table.name)"
-        var events: [String] = []
-        if written > 0, let earlier = replacesAll ? finding.others.first : finding.explained {
-            events.append(
-                "corrected the default of \(name) from \(Self.text(earlier)) to \(Self.text(value(at: place))) (rows: \(written))")
+        let events = numbers.indices.filter { corrected[$0].rows > 0 }.map { place in
+            "corrected the default of column \(table.columns[numbers[place]].name) of table \(table.name) from "
+                + "\(Self.text(corrected[place].earlier)) to \(Self.text(value(at: place))) (rows: \(corrected[place].rows))"
         }
-        if !replacesAll, !finding.others.isEmpty {
-            events.append("\(name) has values that were never replicated: other hosts show its default in those rows")
-        }
-        return events
+        return (events, failure)
     }
 
     /// Calls `body` for each row with such cells that are pinned or do not show their column's value. A place is a position in `numbers`.

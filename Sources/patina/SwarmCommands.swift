@@ -56,6 +56,9 @@ struct SimSwarm: ParsableCommand {
     @Option(help: ArgumentHelp("Write swarm.json, metrics for compare, and the first failures to this folder.", valueName: "folder"))
     var out: String?
 
+    @Flag(help: "Continue the interrupted swarm whose report is in the folder of --out.")
+    var resume = false
+
     @Flag(help: .hidden)
     var worker = false
 
@@ -80,6 +83,7 @@ struct SimSwarm: ParsableCommand {
         command.keepGoing = keepGoing
         command.executable = Environment.executable
         command.directory = out
+        command.resumes = resume
         command.build = Version.build
         command.isGuided = guided
         command.mutant = try mutant.map(SimRun.parseMutant)
@@ -132,6 +136,7 @@ struct SimMerge: ParsableCommand {
         } catch {
             throw Failure("\(error)", code: 2)
         }
+        guard !report.isInterrupted else { throw Failure("a shard was interrupted: repeat its command with --resume", code: 2) }
         try SwarmSummary.print(report, format)
     }
 }
@@ -173,6 +178,22 @@ enum SwarmSummary {
         if report.runs > 0, report.unevaluatedRuns == report.runs { throw Failure("no check could be evaluated with any seed", code: 2) }
     }
 
+    private static func lines(_ scrutiny: SwarmScrutiny, runs: UInt64) -> [String] {
+        func percent(_ part: UInt64, of whole: UInt64) -> String { "\(Int(Double(part) * 100 / Double(max(whole, 1))))%" }
+        var checks = TextTable(columns: [
+            ("check", .left), ("applies to seeds", .right), ("in force in those", .right), ("of their simulated time", .right),
+        ])
+        for check in scrutiny.checks {
+            checks.add([
+                check.name, percent(check.seeds, of: runs), percent(check.seedsInForce, of: check.seeds),
+                percent(check.millisecondsInForce, of: check.milliseconds),
+            ])
+        }
+        var faults = TextTable(columns: [("accepted known fault", .left), ("seeds", .right), ("first seed", .right)])
+        for fault in scrutiny.knownFaults { faults.add([fault.name, "\(fault.seeds)", "\(fault.firstSeed)"]) }
+        return (scrutiny.checks.isEmpty ? [] : checks.lines() + [""]) + (scrutiny.knownFaults.isEmpty ? [] : faults.lines() + [""])
+    }
+
     private static func lines(_ report: SwarmReport) -> [String] {
         var lines = ["\(report.runs) of \(report.count) seeds of \(report.scenario), from \(report.from); digest \(report.digest)", ""]
         if let guided = report.guidance {
@@ -193,6 +214,7 @@ enum SwarmSummary {
             for strikes in report.chaos { table.add([strikes.point, "\(strikes.on)", "\(strikes.seeds)", "\(strikes.count)"]) }
             lines += table.lines() + [""]
         }
+        lines += Self.lines(report.scrutiny, runs: report.runs)
         for each in report.unevaluated {
             lines.append("\(each.seeds) of \(report.runs) seeds did not evaluate \(each.check); seed \(each.seed): \(each.detail)")
         }

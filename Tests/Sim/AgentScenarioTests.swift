@@ -92,12 +92,26 @@ import Testing
             #expect(drawn.swarm == SwarmSettings())
             #expect(try Scenario.parse(drawn.canonical, file: "again.toml").canonical == all.drawn(seed: seed).canonical)
         }
-        let draws = (UInt64(1)...200).map { Set(all.features(seed: $0).map(\.name)) }
+        let draws = (UInt64(1)...400).map { Set(all.features(seed: $0).map(\.name)) }
         for (place, feature) in SwarmFeature.all.enumerated() {
+            #expect(draws.contains { $0.contains(feature.name) }, "\(feature.name)")
             for other in SwarmFeature.all[..<place] {
-                let isExcluded = feature.exclusions.contains { $0.feature == other.name }
-                #expect(draws.contains { $0.isSuperset(of: [feature.name, other.name]) } != isExcluded, "\(feature.name), \(other.name)")
+                let occurs = draws.contains { $0.isSuperset(of: [feature.name, other.name]) }
+                // A lasting condition has too few companions to meet them all in these seeds.
+                #expect(feature.combines(with: other) ? occurs || feature.isLasting : !occurs, "\(feature.name), \(other.name)")
             }
         }
+    }
+
+    @Test("features: half of the seeds have two or three, with sizes and times that span orders of magnitude")
+    func sparseDraws() throws {
+        let all = try Scenario.load(path: BuiltInFile.everything)
+        let seeds = (UInt64(1)...300).filter(Scenario.isSparse)
+        #expect((120...180).contains(seeds.count))
+        #expect(seeds.allSatisfy { (2...3).contains(all.features(seed: $0).count) })
+        let drawn = try seeds.map { try all.withFeatures(seed: $0) }
+        let (nodes, times) = (drawn.map(\.topology.nodes), drawn.map { $0.duration - $0.drain })
+        #expect(nodes.contains(2) && nodes.contains { $0 >= 10 } && nodes.allSatisfy { $0 <= 12 })
+        #expect(times.contains { $0 < .seconds(30) } && times.contains { $0 > .seconds(300) })
     }
 }

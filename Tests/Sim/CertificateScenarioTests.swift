@@ -54,7 +54,7 @@ import Testing
         #expect(error?.description.contains("ca.lifetime") == true)
     }
 
-    @Test("certificates: about one seed in eight has the feature, and it changes the draw of no other seed")
+    @Test("certificates: about one seed in twelve has the feature, and it changes the draw of no other seed")
     func draws() throws {
         let all = try Scenario.load(path: BuiltInFile.everything)
         var others = all
@@ -64,7 +64,7 @@ import Testing
             scenario.features(seed: seed).map(\.name).filter { $0 != "containers" }
         }
         let changed = (UInt64(1)...400).filter { names(all, $0) != names(others, $0) }
-        #expect((35...65).contains(changed.count))
+        #expect((20...45).contains(changed.count))
         #expect(changed.allSatisfy { all.features(seed: $0).last?.name == "certificates" })
     }
 }

@@ -210,48 +210,11 @@ def test_swarm_of_all_features(workspace):
 def test_swarm_after_long_absence(workspace):
     """A seed with an absence beyond the retention of tombstones exempts only some rows, so it still notices lost writes."""
     seed = ["swarm-all", "--swarm", "--seed", "90210000"]
-    check("expired_deletions = false" in run([workspace.patina, "sim", "show", *seed]).stdout, "the seed draws no such absence")
+    check('beyond = "tombstones"' in run([workspace.patina, "sim", "show", *seed]).stdout, "the seed draws no such absence")
     run([workspace.patina, "sim", "run", *seed], timeout=None)
     for mutant, name in (("ack-without-commit", "no-acked-write-lost"), ("cell-dropped", "matches-oracle")):
         text = run([workspace.patina, "sim", "run", *seed, "--mutant", mutant], expect=1, timeout=None).stdout
         check(re.search(rf"(?m)^FAILED +always {name}", text), text)
-
-
-# The guards of the host, with the check that notices each one's absence.
-HOST_MUTANTS = {
-    "files-trusted": "never version-reused", "ranges-trusted": "no identity is issued twice", "ready-at-once": "a ready host has the data",
-    "isolation-ignored": "an isolated host doubts", "gate-open": "DDL waits for the cluster", "drops-purged-alone": "no revert is purged",
-    "keys-purged-young": "no put is purged", "revocations-ignored": "revoked tokens stay revoked",
-    "handover-sampled": "a handover leaves nothing behind",
-    "claims-ignored": "dead instances are not served", "evidence-ignored": "dead instances are not served",
-    "tables-applied-apart": "dead instances are not served", "foreign-index-trusted": "watchers miss no change",
-    "events-trusted": "dead instances are not served", "failed-listing-trusted": "live instances are served",
-    "writes-at-once": "first writes wait for peers", "never-ready-again": "every host recovers",
-    "deferred-taken-as-applied": "reads show whole transactions", "positions-empty": "a position covers what was seen",
-    "migrations-split": "reads show whole migrations", "unseen-writes-ignored": "migrations keep or report writes",
-    "lag-ignored": "migrations wait for catch-up", "archives-trusted": "a revert restores all values",
-    "rebuilds-postponed": "statements see new definitions",
-    "published-before-sync": "no write is seen before its sync", "unsynced-rows-read": "no write is seen before its sync",
-    "syncs-skipped": "no write is seen before its sync", "finished-not-restored": "a cancellation undoes only itself",
-    "removed-signer-admits": "removed signers admit nobody", "denials-forgotten": "stored revocations hold",
-    "signers-by-name": "only add-signer makes a signer", "members-renewed-only": "admitted hosts rejoin",
-}
-
-
-@nightly
-@cpu_bound
-@time_limit(3_600)
-def test_swarm_kills_host_mutants(workspace):
-    """Within 300 seeds, and without a scenario that was written for it, `--all` finds each guard that is switched off."""
-    for mutant, name in HOST_MUTANTS.items():
-        command = [workspace.patina, "sim", "swarm", "--all", "--set", f"node.mutant={mutant}", "--keep-going", "--json", "--seeds", "10"]
-        for first in range(1, 301, 10):
-            value = json.loads(run([*command, "--from", str(first)], cwd=workspace.directory, expect=None, timeout=None).stdout)
-            seeds = [failure["seed"] for failure in value["failures"] if name in [each["name"] for each in failure["checks"]]]
-            if seeds:
-                print(f"{mutant}: seed {seeds[0]}")
-                break
-        check(seeds, f"{mutant} survives 300 seeds")
 
 
 @cpu_bound

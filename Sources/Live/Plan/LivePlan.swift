@@ -147,8 +147,8 @@ struct LivePlan: Sendable {
                 ("availability.restart_time", "agents have no such configuration key")
             } else if settings.availability.writeDelay != usual.availability.writeDelay {
                 ("availability.write_delay", "agents have no such configuration key")
-            } else if settings.recoveryTime != usual.recoveryTime || !settings.checksExpiredDeletions {
-                ("checks.recovery or checks.expired_deletions", "only the simulator has these checks")
+            } else if settings.recoveryTime != usual.recoveryTime || settings.acceptsLimits || settings.acceptsKnownFaults {
+                ("checks", "only the simulator has these checks")
             } else if machine.mutant != nil {
                 ("mutant", "real agents have no injected bugs")
             } else if machine.connectTimeout != usual.machine.connectTimeout {

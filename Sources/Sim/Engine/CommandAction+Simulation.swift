@@ -99,7 +99,9 @@ private struct SimulatedClient {
         // A value that the table already has would fail here, which is just as wrong as one that replaces a row elsewhere.
         checks.identities.issued(value, of: sequence.key, at: host)
         let insertion = "INSERT INTO \(sequence.key) (id, writer) VALUES (?1, ?2)"
-        return try transact([Statement(insertion, .positional([.integer(value), .text(Array("\(mark)".utf8))]))])
+        let outcome = try transact([Statement(insertion, .positional([.integer(value), .text(Array("\(mark)".utf8))]))])
+        checks.identities.inserted(value, of: sequence.key, outcome, at: host)
+        return outcome
     }
 
     private mutating func changeToken() throws(StoreError) -> TransactionOutcome? {

@@ -11,9 +11,9 @@ extension ForeignWriteAction: SimulatedFault {
 
     package func begin(in simulation: Simulation, firing: Int) {
         guard let table = simulation.scenario.writtenTables.first else { return }
-        simulation.agents?.reads.isSuspended = true
         for node in nodes {
             let host = simulation.hosts[node]
+            host.foreignRows += rows
             SimulatedWriter(simulation, host).evict()
             guard let disk = host.disk else { continue }
             guard let connection = try? Connection.unguarded(.virtual(vfs: disk.vfsName, path: SimulatedHost.databasePath)) else {

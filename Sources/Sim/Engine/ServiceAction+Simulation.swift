@@ -4,7 +4,7 @@ extension ServiceCluster {
     static func install(in simulation: Simulation) {
         guard let agents = simulation.agents else { return }
         agents.services = ServiceCluster(
-            agents.findings, hosts: simulation.hosts, faults: simulation.faults, simulation.transport, simulation.subscribers,
+            agents.findings, hosts: simulation.hosts, faults: simulation.faults, simulation.subscribers,
             mayDiffer: simulation.scenario.hasAbsence(beyond: .tombstones), workloadServices: simulation.scenario.workloadServices)
         agents.services?.catalogueChanged = { [rules = simulation.sqlRunner] in rules?.askRules(changed: $0) }
     }

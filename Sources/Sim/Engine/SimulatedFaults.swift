@@ -107,11 +107,21 @@ extension LeaveAction: SimulatedFault {
         for node in nodes where simulation.hosts[node].isUp {
             simulation.faultEffects.mark(firing)
             if isFinal { simulation.hosts[node].process?.isStopping = true }
-            simulation.agents?.services?.leaves(simulation.hosts[node])
+            simulation.hosts[node].services?.stop()
+            simulation.agents?.history.leaves(simulation.hosts[node])
             simulation.deliver(input: .command(.handOver(timeout: handover)), to: simulation.hosts[node])
             simulation.agents?.handovers.began(at: simulation.hosts[node])
         }
     }
+}
+
+extension ListenerFailureAction: SimulatedFault {
+    package func begin(in simulation: Simulation, firing: Int) {
+        for node in nodes { simulation.hosts[node].listenerFailures += 1 }
+        simulation.faultEffects.mark(firing)
+    }
+
+    package func end(in simulation: Simulation, firing: Int) { for node in nodes { simulation.hosts[node].listenerFailures -= 1 } }
 }
 
 extension PauseAction: SimulatedFault {

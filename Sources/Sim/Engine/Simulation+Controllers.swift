@@ -50,6 +50,7 @@ extension Simulation {
         switch work {
         case .wake: process.core.wake(now: clock.now)
         case .preparation: process.core.handle(.prepared, now: clock.now)
+        case .listeners where host.listenerFailures > 0: break
         case .listeners:
             for controller in process.agent?.controllers ?? [] { process.core.controllers?.add(controller, now: clock.now) }
             if let controller = host.trust?.controller { process.core.controllers?.add(controller, now: clock.now) }

@@ -68,8 +68,7 @@ extension Simulation {
                 for _ in 0..<bits where disk.flipBit(in: file.path) { faultEffects.mark(firing) }
                 host.hasLostData = true
                 host.isDamaged = true
-                if file != .reservation { agents?.reads.isSuspended = true }
-                agents?.availability.dataLost(at: host)
+                agents?.history.diskChanges(at: host, by: action.fault)
             case .errors(let operation, let share):
                 switch operation {
                 case .read: disk.faults.readErrors = share
@@ -84,7 +83,7 @@ extension Simulation {
                 crash(host)
                 if !isSpared {
                     faultEffects.mark(firing)
-                    replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node])
+                    replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor)
                 }
             }
         }
@@ -102,6 +101,7 @@ extension Simulation {
                 host.heldDownBy -= 1
                 // The process may not have written, or another fault may have ended it first.
                 host.disk?.writesUntilPowerLoss = nil
+                if let disk = host.disk, disk.isDead, !host.isUp { disk.losePower() }
             case .errors(let operation, _):
                 switch operation {
                 case .read: host.disk?.faults.readErrors = 0
@@ -117,16 +117,14 @@ extension Simulation {
         }
     }
 
-    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil) {
-        agents?.availability.dataLost(at: host)
+    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil, renewsActor: Bool = false) {
+        agents?.history.diskChanges(at: host, by: fault)
         agents?.services?.databaseReplaced(at: host, by: fault)
         switch fault {
         case .wipe:
             wipe(disk, of: host)
-        case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation)
-        case .clone(let source):
-            agents?.reads.isSuspended = true
-            HostCloning(simulation: self).clone(hosts[source], onto: host, disk)
+        case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation, renewsActor: renewsActor)
+        case .clone(let source): HostCloning(simulation: self).clone(hosts[source], onto: host, disk)
         case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
         }
     }
@@ -153,8 +151,7 @@ extension Simulation {
         crash(host)
         disk.losePower()
         host.powerLosses += 1
-        // Other hosts' versions are merged without a sync, whatever the setting.
-        agents?.availability.dataLost(at: host)
+        agents?.history.diskChanges(at: host, by: .powerLoss(takesReservation: false))
         guard host.settings.machine.synchronous == .normal else { return }
         host.hasLostData = true
         host.isDamaged = true
@@ -176,7 +173,9 @@ extension Simulation {
         hostOf[host.identity] = host.index
     }
 
-    private func restore(_ host: SimulatedHost, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation) {
+    private func restore(
+        _ host: SimulatedHost, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation, renewsActor: Bool
+    ) {
         guard let backup = copy?.files, backup[DiskFault.File.database.path] != nil else {
             // The disk was empty at the time of the backup, so the new database gets a new actor ID.
             return wipe(disk, of: host)
@@ -187,8 +186,10 @@ extension Simulation {
         if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
         if reservation == .old, let snapshot = copy?.credentials { trust?.rollBack(host, to: snapshot) }
         if reservation == .lost { host.identityFile.text = nil }
-        if agents != nil, reservation != .old {
-            return host.restoreBackup(of: backup, to: disk, keepsFiles: reservation == .kept, in: self)
+        if renewsActor { replaceIdentity(of: host) }
+        if agents != nil || renewsActor, reservation != .old {
+            let actor = renewsActor ? Backup.Identity.fresh : .actor(host.identity)
+            return host.restoreBackup(of: backup, to: disk, as: actor, keepsFiles: reservation == .kept, in: self)
         }
         var contents: NamedFiles<[UInt8]?> = [:]
         for file in [DiskFault.File.database, .log] { contents[file.path] = .some(backup[file.path]) }
@@ -250,8 +251,10 @@ extension Simulation {
 }
 
 extension SimulatedHost {
-    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore --actor-id` does.
-    fileprivate func restoreBackup(of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, keepsFiles: Bool, in simulation: Simulation) {
+    /// Does what `patina backup` would have done when the files were copied, and then what `patina restore` does.
+    fileprivate func restoreBackup(
+        of files: NamedFiles<[UInt8]>, to disk: SimulatedDisk, as actor: Backup.Identity, keepsFiles: Bool, in simulation: Simulation
+    ) {
         let (earlier, faults) = (SimulatedDisk(random: nodeRandom.fork("backup"), wallClock: disk.wallClock), disk.faults)
         earlier.replace(files.mapValues(Optional.init))
         // An operator repeats the command until it succeeds.
@@ -266,7 +269,7 @@ extension SimulatedHost {
                 disk.replace([Self.databasePath: earlier.copy()["backup.db"]])
             }
             try Backup.restore(
-                consuming: earlier.location("backup.db"), to: disk.location(Self.databasePath), as: .actor(identity))
+                consuming: earlier.location("backup.db"), to: disk.location(Self.databasePath), as: actor)
         } catch {
             if !isDamaged { simulation.stores.failures.append("node:\(index) at \(simulation.now): a backup cannot be restored: \(error)") }
         }

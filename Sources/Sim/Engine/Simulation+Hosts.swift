@@ -111,8 +111,7 @@ extension Simulation {
         for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
         confirmations?.checkStart(of: host)
-        agents?.availability.started(host)
-        agents?.recovery.started(host)
+        agents?.started(host)
         mirror(at: host, isStarting: true)
         deliver(.started, to: host)
         if agents != nil { scheduleListeners(at: host) }
@@ -164,14 +163,14 @@ extension Simulation {
     package func faultStarts(_ index: Int) {
         timeline.trace.record(.faultStarted, host: index, at: clock.now)
         referee.faultStarted(index, at: clock.now)
-        agents?.services?.note(faults.occurrences[index].action, isStart: true)
+        agents?.history.begins(faults.occurrences[index].action, firing: index)
         faults.occurrences[index].action.simulated.begin(in: self, firing: index)
     }
 
     package func faultEnds(_ index: Int) {
         timeline.trace.record(.faultEnded, host: index, at: clock.now)
         referee.faultEnded(index, at: clock.now)
-        agents?.services?.note(faults.occurrences[index].action, isStart: false)
-        faults.occurrences[index].action.simulated.end(in: self, firing: index)
+        func end() { faults.occurrences[index].action.simulated.end(in: self, firing: index) }
+        if let agents { agents.history.ends(firing: index, end) } else { end() }
     }
 }

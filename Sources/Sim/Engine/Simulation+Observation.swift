@@ -29,7 +29,7 @@ extension Simulation {
     package func checkInvariants() {
         let host = referee.checkNextNode(at: self)
         if let ledger = host.ledger {
-            stores.checkStore(of: host)
+            if !host.awaitsRepair { stores.checkStore(of: host) }
             stores.checkOrigin(of: host)
             if referee.checks.watches(.noAcknowledgedWriteLost), !host.hasLostData,
                 let missing = referee.acknowledged.missing(from: ledger, onlyHost: host.index)
@@ -75,14 +75,11 @@ extension Simulation {
         var marks = faultEffects
         marks.add(transport.network.marks)
         referee.marks = marks
-        for node in oracle.exemptExpiredDeletions() {
-            agents?.findings.allow(
-                .differences, ifReported: .unappliedWrites, by: [node], since: clock.now, "node:\(node) lacks transactions")
-        }
+        agents?.exemptDocumentedLosses()
         referee.finish(self)
         trust?.finish()
-        let ofAgents = agents?.finish() ?? []
         oracle.check(losses: losses)
+        let ofAgents = agents?.finish(in: self) ?? []
         stores.markInconclusiveWithoutStores(hasSubscribers: !subscribers.clients.isEmpty)
         let own = sqlRunner?.finish(in: self) ?? []
         // The recorder normally learns of a violation with the next message, and there will be none.
@@ -96,8 +93,11 @@ extension Simulation {
                 SimulationReport.CheckResult(
                     name: "stores work", valid: false, detail: "\(stores.failures.count) failures; first: \(first)"))
         }
-        if mutant == nil, let differing = stores.differingReplicas(losses: losses) { results.append(differing) }
-        results += (removals?.failures ?? []) + (sharedSchema?.failures ?? []) + ofAgents
+        if mutant == nil, let differing = stores.differingReplicas(losses: losses, explained: agents?.explainedRepairs) {
+            results.append(differing)
+        }
+        let absent = faults.absences(beyond: .tombstones).flatMap(\.nodes)
+        results += (removals?.failures ?? []) + (sharedSchema?.failures(without: absent) ?? []) + ofAgents
         results += referee.separation.failures + referee.idleFaults + referee.workloads.failures(in: scenario)
         var report = SimulationReport(
             scenario: scenario.name, scenarioHash: scenario.hash, seed: seed, traceHash: timeline.trace.digest.description,
@@ -105,6 +105,7 @@ extension Simulation {
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers,
             chaos: scenario.chaos.points.map { SimulationReport.Strikes(point: $0.name, count: metrics.strikes(of: $0)) })
         report.faults = referee.faultOutcomes
+        (report.knownFaults, report.coverage) = (agents?.findings.knownFaults ?? [], agents?.findings.coverage ?? [])
         report.durability = scenario.durability
         names.rename(in: &report)
         return report

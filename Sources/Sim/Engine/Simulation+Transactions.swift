@@ -126,7 +126,7 @@ extension Simulation {
         rows.reserveCapacity(transaction.rows.count)
         for (row, result) in zip(transaction.rows, outcome.results) where result.rowsAffected > 0 { rows.append(row) }
         oracle.record(outcome.chunks, version: version, by: host)
-        agents?.committed(outcome, version: version, rows: rows, at: host)
+        agents?.committed(outcome, version: version, rows: rows, isClients: !transaction.statements.isEmpty, at: host)
         PauseOperator(simulation: self).noteCommit(rows, transaction.own, outcome, version: version, by: host)
         if host.disk != nil, let actor = process.store?.actor {
             let reuse = versions.record(actor, version, by: host.index, isShared: isShared(actor), at: clock.now)

@@ -102,7 +102,7 @@ public final class Simulation {
         removals = RemovalChecker(scenario: scenario, hosts: hosts, clock: clock, referee: referee)
         confirmations = ConfirmationChecker(hosts: hosts, clock: clock, referee: referee)
         sharedSchema = SharedSchemaChecker(scenario: scenario, hosts: hosts)
-        agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee, oracle: oracle)
+        agents = AgentChecks(scenario: scenario, hosts: hosts, clock: clock, referee: referee, oracle: oracle, transport: transport)
         sqlRunner =
             scenario.hasCustomSQL ? SQLRunner(scenario: scenario, faults: faults, hosts: hosts, clock: clock, referee: referee) : nil
 
@@ -267,6 +267,7 @@ public final class Simulation {
         case .resolveClone(let resolution): HostCloning(simulation: self).schedule(resolution, at: host)
         case .snapshot(let progress): referee.copied(progress, at: host.index, now: clock.now)
         case .removal(let event):
+            if case .forgot(_, .expired) = event { agents?.outcome.expiredMembers += 1 }
             if case .forgot(let member, .removed) = event { referee.forgot(member.record.actor, at: host) }
             removals?.observe(event, at: host, in: self)
         case .handedOver(let outcome):

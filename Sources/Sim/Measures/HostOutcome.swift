@@ -38,6 +38,9 @@ package struct HostOutcome: Sendable {
     package var keptRevocations: UInt64 = 0
     package var rejoined: UInt64 = 0
     package var recovered: UInt64 = 0
+    package var expiredMembers: UInt64 = 0
+    package var destroyedVersions: UInt64 = 0
+    package var retirements: UInt64 = 0
 
     package init() {}
 
@@ -79,6 +82,9 @@ package struct HostOutcome: Sendable {
         metric("host.kept_revocations", "revocations that a starting host had stored, and its database had lost") { $0.keptRevocations },
         metric("host.rejoined", "hosts that ran with an expired certificate, and had to be members at the end") { $0.rejoined },
         metric("host.recovered", "hosts that acknowledged a write after the deadline of `checks.recovery`") { $0.recovered },
+        metric("host.expired_members", "times that a host forgot an ephemeral member") { $0.expiredMembers },
+        metric("host.destroyed_versions", "versions whose only copy was on a disk that a fault replaced") { $0.destroyedVersions },
+        metric("host.retirements", "hosts that stopped for good after a complete handover") { $0.retirements },
     ]
 
     private static func metric(
@@ -117,6 +123,10 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case syncedWrites = "no write is seen before its sync"
     case finishedTransactions = "a cancellation undoes only itself"
     case recovery = "every host recovers"
+    case errors = "errors have a cause"
+    case latestWrites = "latest writes win"
+    case writtenValues = "reads show written values"
+    case removedWrites = "a removed host changes nothing"
 
     /// What the check requires, and what its failure means.
     package var words: (holds: String, fails: String) {
@@ -151,6 +161,10 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .finishedTransactions:
             ("a cancellation leaves other clients’ finished transactions intact", "a cancellation undid another client’s transaction")
         case .recovery: ("after the faults, every host is ready and healthy and accepts writes", "a host did not recover from the faults")
+        case .errors: ("a host is unready or gives errors only because of a fault, and says so", "a host gave errors without a cause")
+        case .latestWrites: ("the latest write of a row’s only writer wins", "a host’s earlier write undid its later one")
+        case .writtenValues: ("a row has only values that a client wrote", "a row had a value that no client wrote")
+        case .removedWrites: ("no member applies a write of a host that knows of its removal", "a removed host changed the cluster’s rows")
         case .rejoining: ("every admitted host rejoins by itself while a signer is left", "an admitted host stayed locked out")
         }
     }

@@ -31,6 +31,9 @@ public struct SimulationReport: Hashable, Sendable {
     public var chaos: [Strikes] = []
     /// What each fault did, in scenario order.
     public var faults: [FaultOutcome] = []
+    /// The known faults that occurred and were accepted. Only a swarm's report has these two.
+    package var knownFaults: [KnownFault] = []
+    package var coverage: [CheckCoverage] = []
 
     package init(
         scenario: String, scenarioHash: String, seed: UInt64, traceHash: String, simulatedTime: Duration, wallTime: Duration? = nil,

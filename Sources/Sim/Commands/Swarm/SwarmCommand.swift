@@ -27,6 +27,8 @@ public struct SwarmCommand: Sendable {
     public var mutant: Mutant?
     /// The release and commit of the executable, for the reports of failed runs.
     package var build: String?
+    /// Continue the swarm whose report is in `directory`, if there is one.
+    package var resumes = false
 
     /// The maximum number of seeds in one swarm.
     public static let countMaximum: UInt64 = 10_000_000
@@ -66,33 +68,50 @@ public struct SwarmCommand: Sendable {
             throw ScenarioError(
                 file: file, line: nil, message: "a swarm must have 1 to \(Self.countMaximum) seeds, and shard I/N requires 1 <= I <= N")
         }
+        guard !resumes || directory != nil && !isGuided else {
+            throw ScenarioError(file: file, line: nil, message: "--resume needs --out, and cannot be combined with --guided")
+        }
         var search = isGuided ? try guidedSearch(of: scenario, from: first, count: count) : nil
         if let directory { try SimulationCommand.prepare(directory) }
         if let search { try PathValidation.requireWritable(search.guidance.directory) }
         var report = SwarmReport(
             scenario: scenario.name, scenarioHash: scenario.hash, file: file, overrides: overrides, from: first, count: count,
             shards: [shard.number], shardCount: shard.of)
-        report.mutant = mutant?.rawValue
+        (report.mutant, report.build) = (mutant?.rawValue, build)
         for check in scenario.checks {
             if check.mustHappen, !report.coverage.contains(where: { $0.check == check.name }) {
                 report.coverage.append(SwarmReport.Coverage(check: check.name, seeds: 0))
             }
         }
         report.coverage += scenario.swarmFeatures.flatMap(\.probes).map { SwarmReport.Coverage(check: $0.name, seeds: 0) }
-        let started = SimulationCommand.monotonicNanoseconds()
+        var checkpoint = directory.map(SwarmCheckpoint.init)
+        if resumes, let checkpoint { report = try checkpoint.read(continuing: report) }
+        let started = SimulationCommand.monotonicNanoseconds() - report.wallTime.nanoseconds
         let total = count / shard.of + (count % shard.of >= shard.number ? 1 : 0)
-        var index = shard.number - 1
+        var index = report.runs < total ? shard.number - 1 + report.runs * shard.of : count
         let pool = WorkerPool(executable: executable, overrides: overrides, jobs: max(1, jobs))
-        var metrics = directory.map { SwarmMetrics(in: $0, of: scenario) }
+        var metrics = directory.map { SwarmMetrics(in: $0, of: scenario, after: report.runs) }
         var unsaved: ScenarioError?
         func add(_ request: WorkerRequest, _ result: WorkerResult) -> Bool {
-            do throws(ScenarioError) { try metrics?.save(result, seed: request.seed) } catch { unsaved = error }
             report.add(request, result)
             report.wallTime = .nanoseconds(SimulationCommand.monotonicNanoseconds() - started)
+            do throws(ScenarioError) {
+                try metrics?.save(result, seed: request.seed)
+                if !isGuided { try checkpoint?.saveIfDue(report) }
+            } catch { unsaved = error }
             progress(
                 Progress(
                     done: report.runs, of: total, failures: report.failuresCount, simulated: report.simulated, elapsed: report.wallTime))
-            return unsaved == nil && (keepGoing || report.failuresCount == 0)
+            return unsaved == nil && (keepGoing || result.valid)
+        }
+        // Never iterated. It holds what the other workers finish during one run.
+        var early: [UInt64: (WorkerRequest, WorkerResult)] = [:]
+        func addInOrder(_ request: WorkerRequest, _ result: WorkerResult) -> Bool {
+            early[request.seed] = (request, result)
+            while !early.isEmpty, let next = early.removeValue(forKey: first + shard.number - 1 + report.runs * shard.of) {
+                guard add(next.0, next.1) else { return false }
+            }
+            return true
         }
         func next() -> WorkerRequest? {
             guard index < count else { return nil }
@@ -101,11 +120,11 @@ public struct SwarmCommand: Sendable {
             request.isMeasured = metrics?.takesAnother() ?? false
             return request
         }
-        let problem = isGuided ? search?.run(on: pool, done: add) : pool.run(next: next, done: add)
+        let problem = isGuided ? search?.run(on: pool, done: add) : pool.run(next: next, done: addInOrder)
         if let problem { throw ScenarioError(file: file, line: nil, message: problem) }
         if let unsaved { throw unsaved }
         report.guidance = search?.guidance
-        if let directory { try SimulationCommand.write(report.json, to: "\(directory)/swarm.json") }
+        try checkpoint?.save(report)
         guard let folder = report.guidance?.directory ?? directory else { return report }
         for (place, failure) in report.failures.enumerated() where isGuided || place < Self.foldersMaximum {
             let drawn = scenario.drawn(seed: failure.seed, borrowedChoices: search?.borrowedChoices(ofFailure: failure.seed) ?? [])

@@ -9,12 +9,14 @@ struct SwarmMetrics {
 
     private let folder: String
     private let scenario: Scenario
-    private var requested = 0
+    private var requested: UInt64
 
     /// Removes the metrics of an earlier swarm in the same directory, which would otherwise be pooled with the new ones.
-    init(in directory: String, of scenario: Scenario) {
-        (folder, self.scenario) = ("\(directory)/\(CompareCommand.swarmFolder)", scenario)
-        for name in FileAccess.names(in: folder) where name.hasPrefix("seed-") {
+    ///
+    /// - Parameter runs: those of a swarm that is resumed, whose metrics stay.
+    init(in directory: String, of scenario: Scenario, after runs: UInt64) {
+        (folder, self.scenario, requested) = ("\(directory)/\(CompareCommand.swarmFolder)", scenario, runs)
+        for name in FileAccess.names(in: folder) where runs == 0 && name.hasPrefix("seed-") {
             for file in Self.files { FileAccess.remove("\(folder)/\(name)/\(file)") }
             FileAccess.remove("\(folder)/\(name)")
         }

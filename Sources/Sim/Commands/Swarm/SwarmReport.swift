@@ -34,6 +34,9 @@ public struct SwarmReport: Hashable, Sendable {
     public var digest = Fingerprint.zero
     /// The name of the injected bug.
     package var mutant: String?
+    /// The release and commit that ran the seeds.
+    package var build: String?
+    package var scrutiny = SwarmScrutiny()
     /// Nil unless the swarm was guided.
     package var guidance: Guidance?
 
@@ -92,6 +95,11 @@ public struct SwarmReport: Hashable, Sendable {
     /// True when no seed failed. Whether every `sometimes` occurred is `isCovered`.
     public var valid: Bool { failuresCount == 0 }
     public var isComplete: Bool { runs == count && UInt64(shards.count) == shardCount }
+    /// True for a checkpoint: its shards have seeds left, although no failure has stopped them.
+    package var isInterrupted: Bool {
+        guard valid, guidance == nil, shardCount > 0 else { return false }
+        return runs < shards.reduce(0) { $0 &+ count / shardCount &+ (count % shardCount >= $1 ? 1 : 0) }
+    }
     /// False when every seed ran and something that must occur in one of them did not.
     public var isCovered: Bool { !isComplete || coverage.allSatisfy { $0.seeds > 0 } }
 
@@ -122,6 +130,7 @@ public struct SwarmReport: Hashable, Sendable {
         {
             add(UnevaluatedCheck(check: each.check, seeds: 1, seed: request.seed, detail: each.detail))
         }
+        scrutiny.add(result.scrutiny)
         if result.evaluatedNothing { unevaluatedRuns += 1 }
         guard !result.valid else { return }
         add(Failure(seed: request.seed, checks: result.failures.map { Failure.Check(name: $0.check, detail: $0.detail) }))
@@ -182,6 +191,7 @@ public struct SwarmReport: Hashable, Sendable {
             }
             for strikes in report.chaos { sum.add(strikes) }
             for check in report.unevaluated { sum.add(check) }
+            sum.scrutiny.add(report.scrutiny)
             sum.unevaluatedRuns += report.unevaluatedRuns
             let listed = UInt64(report.failures.count)
             for failure in report.failures { sum.add(failure) }
@@ -213,6 +223,8 @@ extension SwarmReport {
             $0.field("wall_seconds", IndentedJSONWriter.seconds(wallTime))
             $0.field("digest", digest.description)
             if let mutant { $0.field("mutant", mutant) }
+            if let build { $0.field("build", build) }
+            for (name, value) in scrutiny.fields { $0.field(name, number: value) }
             if let guidance {
                 $0.key("guided")
                 $0.object {
@@ -285,6 +297,8 @@ extension SwarmReport {
         guard let digest = ActorID(try top.required("digest").string()) else { throw JSONFailure("the digest is invalid") }
         self.digest = Fingerprint(high: digest.high, low: digest.low)
         mutant = try top["mutant"]?.string()
+        build = try top["build"]?.string()
+        scrutiny = try SwarmScrutiny(top)
         if let guided = top["guided"] {
             guidance = Guidance(
                 directory: try guided.required("directory").string(), states: try guided.required("states").whole(),

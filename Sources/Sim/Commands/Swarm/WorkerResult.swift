@@ -79,6 +79,7 @@ struct WorkerResult: Hashable {
     var faults: [Occurrence] = []
     /// The texts of `metrics.json` and `report.json`, if the request asked for them.
     var documents: [String] = []
+    var scrutiny = SwarmScrutiny()
 
     var valid: Bool { failures.isEmpty }
 
@@ -95,6 +96,7 @@ struct WorkerResult: Hashable {
         unevaluated = report.checks.filter { !$0.isJudged || $0.voidsRun }.map { Failure(check: $0.name, detail: $0.detail) }
         evaluatedNothing = !unevaluated.isEmpty && unevaluated.count == report.checks.count || report.checks.contains(where: \.voidsRun)
         occurrences = report.checks.filter(\.mustOccur).map { Occurrence(check: $0.name, count: $0.occurrences ?? 0) }
+        scrutiny = SwarmScrutiny(report)
         chaos = report.chaos.map { Occurrence(check: $0.point, count: $0.count) }
         faults = report.faults.map { Occurrence(check: $0.kind, count: UInt64($0.strikes)) }
     }
@@ -117,6 +119,7 @@ struct WorkerResult: Hashable {
             + "\"unjudged\":[\(details(unevaluated))],\"judged_nothing\":\(evaluatedNothing ? 1 : 0),"
             + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
             + (documents.isEmpty ? "" : ",\"documents\":[\(documents.map(IndentedJSONWriter.quote).joined(separator: ","))]")
+            + scrutiny.fields.map { ",\"\($0.name)\":\($0.value)" }.joined()
             + (faults.isEmpty ? "}" : ",\"faults\":[\(pairs(faults))]}")
     }
 
@@ -130,6 +133,7 @@ struct WorkerResult: Hashable {
         evaluatedNothing = try document.required("judged_nothing").whole() == 1
         occurrences = try Self.pairs(try document.required("occurrences"))
         chaos = try Self.pairs(try document.required("chaos"))
+        scrutiny = try SwarmScrutiny(document)
         if let fired = document["faults"] { faults = try Self.pairs(fired) }
         for text in try document["documents"]?.elements() ?? [] { documents.append(try text.string()) }
     }

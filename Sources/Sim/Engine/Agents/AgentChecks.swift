@@ -17,6 +17,12 @@ final class AgentChecks {
     let reads: ReadChecker
     let positions: PositionChecker
     let recovery: RecoveryChecker
+    private let errors: ErrorChecker
+    private let latestWrites: LatestWriteChecker
+    private let removedWrites: RemovedWriteChecker
+    private let oracle: OracleChecker
+    private let referee: Referee
+    let history: FaultHistory
     /// Nil unless the scenario has services. Unlike the checks, it takes part in the run.
     var services: ServiceCluster?
     let findings: AgentFindings
@@ -26,18 +32,25 @@ final class AgentChecks {
     private var lastWrites: [[UInt64]: ActorVersion] = [:]
 
     /// Returns nil unless the scenario selects an agent's defaults.
-    init?(scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee, oracle: OracleChecker) {
+    init?(
+        scenario: Scenario, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee, oracle: OracleChecker,
+        transport: SimulatedTransport
+    ) {
         guard scenario.node.machine.isAgent else { return nil }
-        findings = AgentFindings(hostCount: hosts.count, clock: clock, referee: referee)
+        (self.oracle, self.referee) = (oracle, referee)
+        history = FaultHistory(hosts: hosts, transport: transport, expiry: referee.faults.absences(beyond: .tombstones).map(\.end).min())
+        findings = AgentFindings(history, acceptsKnownFaults: scenario.node.acceptsKnownFaults, clock: clock, referee: referee)
         (self.hosts, mayDiffer) = (hosts, scenario.hasAbsence(beyond: .tombstones))
         availability = AvailabilityChecker(findings, hosts: hosts)
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts, mayDiffer: mayDiffer))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
         migrations = MigrationChecker(findings, scenario: scenario, hosts: hosts)
         handovers = HandoverChecker(findings, hosts: hosts)
-        reads = ReadChecker(findings, scenario: scenario, hostCount: hosts.count, oracle: oracle)
+        reads = ReadChecker(findings, scenario: scenario, hosts: hosts, oracle: oracle)
         recovery = RecoveryChecker(findings, scenario: scenario)
         positions = PositionChecker(findings, hosts: hosts)
+        errors = ErrorChecker(findings, scenario: scenario, hosts: hosts)
+        (latestWrites, removedWrites) = (LatestWriteChecker(findings, hosts: hosts), RemovedWriteChecker(findings, hosts: hosts))
     }
 
     var commits: CommitChecker { CommitChecker(findings: findings) }
@@ -48,7 +61,19 @@ final class AgentChecks {
         set { findings.outcome = newValue }
     }
 
-    func committed(_ outcome: TransactionOutcome, version: UInt64, rows: [RowWrite], at host: SimulatedHost) {
+    func started(_ host: SimulatedHost) {
+        history.started(host)
+        availability.started(host)
+        recovery.started(host)
+    }
+
+    /// - Parameter isClients: a workload sent the transaction, and not a controller or an operator.
+    func committed(_ outcome: TransactionOutcome, version: UInt64, rows: [RowWrite], isClients: Bool, at host: SimulatedHost) {
+        history.wrote(version, at: host)
+        availability.wrote(version, at: host)
+        reads.wrote(ActorVersion(host.identity, version))
+        if !rows.isEmpty { latestWrites.wrote(version, at: host) }
+        if isClients { removedWrites.wrote(version, at: host) }
         if outcome.chunks.count > 1 { findings.outcome.splitTransactions += 1 }
         for row in rows {
             let previous = lastWrites.updateValue(ActorVersion(host.identity, version), forKey: [UInt64(row.table), row.key])
@@ -59,15 +84,22 @@ final class AgentChecks {
     /// A client reads at a host. That happens once a second, and whenever the store has done something that could split a transaction.
     func read(at host: SimulatedHost, losses: SchemaLosses) {
         reads.check(host, losses: losses)
-        if !reads.isSuspended, !host.isLeased { migrations.read(at: host) }
+        if !host.isLeased { readMigrations(at: host) }
         positions.check(host)
+    }
+
+    private func readMigrations(at host: SimulatedHost) {
+        guard migrations.hasFills, findings.count(.wholeMigrations, isInForce: reads.canRead(host) && !reads.maySplit(at: host)) else {
+            return
+        }
+        migrations.read(at: host)
     }
 
     func stored(_ task: StoreTask, _ reply: StoreReply, at host: SimulatedHost, losses: SchemaLosses) {
         if case .snapshot(.installed) = reply { return read(at: host, losses: losses) }
         guard case .applied = reply, case .apply(let chunks, let empties) = task, let ledger = host.ledger else { return }
         let group = VersionGroup(chunks: chunks, empties: empties)
-        if !reads.isSuspended, chunks.contains(where: { $0.controlTable != nil }) { migrations.read(at: host) }
+        if chunks.contains(where: { $0.controlTable != nil }) { readMigrations(at: host) }
         guard group.omitsCells else { return }
         let isStored =
             group.chunks.allSatisfy { ledger.contains($0.id) }
@@ -77,11 +109,18 @@ final class AgentChecks {
     }
 
     func checkPeriodically() {
+        history.sample()
+        availability.sample()
         drops.checkPeriodically()
-        services?.checkPeriodically()
+        removedWrites.checkPeriodically()
+        let failing = services?.checkPeriodically()
         for host in hosts where !host.isUp || host.pausedBy > 0 { recovery.check(host, problems: nil) }
         for host in hosts where host.isUp && !host.isStalled {
-            recovery.check(host, problems: findings.readStatus(of: host))
+            let problems = findings.readStatus(of: host)
+            recovery.check(host, problems: problems)
+            errors.check(host, problems: problems, failing: failing?[host.index])
+            reads.checkPartialRows(at: host)
+            latestWrites.review(host)
             availability.checkIsolation(of: host)
             tokens.check(host)
         }
@@ -90,17 +129,41 @@ final class AgentChecks {
     func processEnds(at host: SimulatedHost) {
         findings.readStatus(of: host)
         handovers.processEnds(at: host)
-        services?.processEnds(at: host)
+        history.processEnds(at: host)
+        host.services?.end()
         host.lastLedger = host.ledger
     }
 
-    /// The removed hosts have been stopped.
-    func finish() -> [SimulationReport.CheckResult] {
+    /// The number of repairs that the documented limits explain; nil unless the scenario accepts those.
+    var explainedRepairs: UInt64? {
+        guard hosts[0].settings.acceptsLimits else { return nil }
+        let doubtful = oracle.log.rows(writtenBy: history.ambiguous).count + oracle.log.rows(writtenBy: history.endangered).count
+        return UInt64(doubtful * hosts.count + hosts.map(\.foreignRows).reduce(0, +))
+    }
+
+    /// Tells the final checks of rows what the documented limits allow, if the scenario accepts those.
+    func exemptDocumentedLosses() {
+        if hosts[0].settings.acceptsLimits { findings.outcome.destroyedVersions = oracle.exemptDestroyed(among: history.endangered) }
+        let lacking = oracle.exemptExpiredDeletions()
+        // A clone reissues its writes in other versions, which may be among the refused ones.
+        if !lacking.isEmpty { referee.acknowledged.exempt(versions: history.ambiguous, andDeletedRows: false) }
+        for node in lacking {
+            findings.allow(.differences, ifReported: .unappliedWrites, by: [node], since: clock.now, "node:\(node) lacks transactions")
+        }
+        let rows = referee.acknowledged.rowCounts
+        findings.count(Check.always(.noAcknowledgedWriteLost).name, occasions: UInt64(rows.written), judged: UInt64(rows.checked))
+        findings.count(Check.always(.matchesOracle).name, occasions: UInt64(oracle.log.rows.count), judged: UInt64(oracle.log.checkedRows))
+    }
+
+    /// The removed hosts have been stopped, and the scenario's own checks have ended.
+    func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
+        latestWrites.finish(referee, in: cluster)
         checkPeriodically()
+        if oracle.hasSkippedForeignRow { findings.violated(.differences, "no audit has repaired a foreign write", known: .auditBlocked) }
         let running = hosts.filter(\.isUp)
         recovery.finish(members: running)
         drops.finish(members: running)
-        if !reads.isSuspended { migrations.finish(members: running) }
+        migrations.finish(members: running.filter(reads.canRead))
         for host in running {
             keys.checkKeys(of: host)
             findings.outcome.retiredRanges += UInt64(host.process?.agent?.identities.ownRanges.count(where: \.isRetired) ?? 0)

@@ -24,20 +24,50 @@ final class AgentFindings {
 
     var outcome = HostOutcome()
     let clock: VirtualClock
+    let history: FaultHistory
+    private(set) var coverage: [CheckCoverage] = []
     private let referee: Referee
     /// The first violation of each check.
     private var violations: [HostCheck: String] = [:]
+    /// The first occurrence of each known fault; nil if they fail the run.
+    private var accepted: [KnownFault: String]?
     /// When each host last reported each. Never iterated.
     private var reports: [Report: [Int: Instant]] = [:]
     private let hostCount: Int
     /// Losses that a documented limit allows, if a status reports them.
     private var losses: [(check: HostCheck, report: Report, hosts: [Int]?, since: Instant, detail: String)] = []
 
-    init(hostCount: Int, clock: VirtualClock, referee: Referee) { (self.hostCount, self.clock, self.referee) = (hostCount, clock, referee) }
+    init(_ history: FaultHistory, acceptsKnownFaults: Bool, clock: VirtualClock, referee: Referee) {
+        (self.history, hostCount, self.clock, self.referee) = (history, history.hosts.count, clock, referee)
+        accepted = acceptsKnownFaults ? [:] : nil
+    }
 
-    func violated(_ check: HostCheck, _ detail: String) {
-        if violations[check] == nil { violations[check] = "at \(clock.now) \(detail)" }
+    var knownFaults: [KnownFault] { KnownFault.allCases.filter { accepted?[$0] != nil } }
+
+    func violated(_ check: HostCheck, _ detail: String, known fault: KnownFault? = nil) {
+        if let fault, accepted != nil {
+            if accepted?[fault] == nil { accepted?[fault] = "accepted in `\(check.rawValue)`: at \(clock.now) \(detail)" }
+            return
+        }
+        if violations[check] == nil {
+            violations[check] = "at \(clock.now) \(detail)" + (fault.map { " (known fault \($0.rawValue))" } ?? "")
+        }
         referee.checks.violatedElsewhere(at: clock.now)
+    }
+
+    /// Counts an occasion on which a check has something to judge. Returns `isInForce`, which is false if an exemption applies.
+    @discardableResult
+    func count(_ check: HostCheck, isInForce: Bool) -> Bool {
+        count(check.rawValue, occasions: 1, judged: isInForce ? 1 : 0)
+        return isInForce
+    }
+
+    func count(_ check: String, occasions: UInt64, judged: UInt64) {
+        guard let index = coverage.firstIndex(where: { $0.check == check }) else {
+            return coverage.append(CheckCoverage(check: check, occasions: occasions, judged: judged))
+        }
+        coverage[index].occasions += occasions
+        coverage[index].judged += judged
     }
 
     /// Records a loss that is within a documented limit, so that some host's status must report it at `since` or later.
@@ -68,8 +98,12 @@ final class AgentFindings {
             }
         }
         referee.metrics.hosts = outcome
-        return HostCheck.allCases.compactMap { check in
-            violations[check].map { SimulationReport.CheckResult(name: check.rawValue, valid: false, detail: $0) }
+        let notes = knownFaults.map {
+            SimulationReport.CheckResult(name: "known fault \($0.rawValue)", valid: true, detail: accepted?[$0] ?? "")
         }
+        return notes
+            + HostCheck.allCases.compactMap { check in
+                violations[check].map { SimulationReport.CheckResult(name: check.rawValue, valid: false, detail: $0) }
+            }
     }
 }

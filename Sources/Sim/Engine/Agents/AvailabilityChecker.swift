@@ -1,21 +1,21 @@
 import PatinaHost
 import PatinaProtocol
+import PatinaSimMeasures
 
 /// Checks that a host does not claim to know what it cannot know yet.
 ///
 /// - A host that becomes ready has every version that all other hosts had when its process started. The exceptions are those of the manual:
-///   a host without bootstrap addresses, one with `availability.strict = false`, one with a paused table, and one that refuses
-///   versions and says so.
-/// - A new or restored host that lacks such versions runs no workload's write until it has caught up, or has waited for its peers.
+///   a host without bootstrap addresses, one with `availability.strict = false`, and transactions that are paused or refused.
+/// - A host whose database is new or restored runs no workload's write until it has such versions, or has waited for its peers.
 /// - A host that has lost all of at least two peers within the isolation window doubts that they have failed.
 /// - A host that joins a cluster accepts no DDL before it has caught up for the first time.
 final class AvailabilityChecker {
     private struct Watch {
         /// Nil if nothing is required of the process any more.
         var required: [(actor: ActorID, versions: IntervalSet)]?
+        /// The versions that had been written a second or two before the start.
+        var older = VersionSets()
         var isIsolated = false
-        /// The process started from a new or restored database, and has not caught up yet.
-        var lacksPast = false
         /// The members that the process has declared down and not seen again.
         var losses: [(actor: ActorID, at: Instant)] = []
     }
@@ -23,6 +23,8 @@ final class AvailabilityChecker {
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private var watches: [Watch]
+    /// The versions that had been written at the last but one sample, at the last one, and until now.
+    private var written = [VersionSets(), VersionSets(), VersionSets()]
     /// The actors that have caught up at some time. Never iterated.
     private var synced: Set<ActorID> = []
 
@@ -31,42 +33,56 @@ final class AvailabilityChecker {
         watches = hosts.map { _ in Watch() }
     }
 
+    func wrote(_ version: UInt64, at host: SimulatedHost) { written[2].insert(IntervalSet(version...version), of: host.identity) }
+
+    /// Call once a second.
+    func sample() { written = [written[1], written[2], written[2]] }
+
     func started(_ host: SimulatedHost) {
-        watches[host.index] = Watch()
-        watches[host.index].lacksPast = [.never, .restored].contains(host.process?.core.controllers?.readiness.mark)
+        // A host that has lost versions may be the only one that another starting host meets.
+        for index in watches.indices {
+            watches[index].required = watches[index].required?.map { ($0, $1.intersection(host.ledger?[$0]?.complete ?? IntervalSet())) }
+        }
+        watches[host.index] = Watch(older: written[0])
         let others = hosts.filter { $0 !== host }.map { $0.ledger ?? $0.lastLedger ?? VersionLedger() }
-        guard !host.isFirst, host.settings.availability.isStrict, let first = others.first else { return }
+        // A clog also delivers the digests that were sent to an earlier process, which QUIC would drop.
+        let isClogged = findings.history.latest(\.cloggedAt) == findings.clock.now
+        guard !host.isFirst, host.settings.availability.isStrict, !isClogged, let first = others.first else {
+            if !others.isEmpty, host.processID > 1 { findings.count(.readiness, isInForce: false) }
+            return
+        }
         watches[host.index].required = first.actors.map { actor in
             (actor, others.reduce(IntervalSet(0 ... .max)) { $0.intersection($1[actor]?.complete ?? IntervalSet()) })
         }
     }
 
-    /// A host has lost versions, and may be the only one that a starting host meets.
-    func dataLost(at host: SimulatedHost) {
-        host.lastLedger = nil
-        for index in watches.indices { watches[index].required = nil }
-    }
-
     /// A database that has synced has got a new actor ID.
     func inherits(_ actor: ActorID, from former: ActorID) { if synced.contains(former) { synced.insert(actor) } }
 
-    func caughtUp(_ host: SimulatedHost) {
-        synced.insert(host.identity)
-        watches[host.index].lacksPast = false
-    }
+    func caughtUp(_ host: SimulatedHost) { synced.insert(host.identity) }
 
     func beginsWriting(at host: SimulatedHost) {
-        guard watches[host.index].lacksPast, let required = watches[host.index].required,
-            findings.clock.now - host.upSince < min(host.settings.availability.writeDelay, WriteDelay.aloneTimeout),
-            host.process?.store?.waitingVersions == 0, let missing = missing(of: required, at: host)
-        else { return }
+        let replacement = findings.history[host].replacement
+        // Nothing in these files shows a copy or a rollback. `latest writes win` judges their writes.
+        switch replacement {
+        case .clone, .restoreBackup(.old): return
+        default: break
+        }
+        guard replacement != nil || host.processID == 1, let required = watches[host.index].required else { return }
+        let isEarly = findings.clock.now - host.upSince < min(host.settings.availability.writeDelay, WriteDelay.aloneTimeout)
+        guard findings.count(.firstWrites, isInForce: isEarly && !mayHoldBack(since: findings.history[host].holdsTablesAt)),
+            let missing = missing(of: required, at: host)
+        else {
+            return
+        }
         findings.violated(.firstWrites, "node:\(host.index) writes without \(missing), which all others had")
     }
 
+    /// Whether expired tombstones, or a fault that was in force at this time, may keep a host from applying transactions.
+    private func mayHoldBack(since time: Instant) -> Bool { !findings.history.isPast(time) || findings.history.hasExpiredTombstones }
+
     private func missing(of required: [(actor: ActorID, versions: IntervalSet)], at host: SimulatedHost) -> String? {
-        guard let ledger = host.ledger, host.process?.store?.isPausing == false, host.process?.node.refusedWrites.isEmpty == true else {
-            return nil
-        }
+        guard let ledger = host.ledger else { return nil }
         for (actor, versions) in required {
             var missing = versions.subtracting(ledger[actor]?.complete ?? IntervalSet())
             // A clone renumbers its versions, and a process that ends may forget those that lost every conflict.
@@ -95,16 +111,21 @@ final class AvailabilityChecker {
         watches[host.index].isIsolated = availability.isIsolated
         guard availability.isReady, let required = watches[host.index].required.take() else { return }
         findings.outcome.readyProcesses += 1
-        guard let missing = missing(of: required, at: host) else { return }
-        findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had")
+        guard findings.count(.readiness, isInForce: !mayHoldBack(since: findings.history[host].pausedTableAt)),
+            let missing = missing(of: required, at: host)
+        else { return }
+        let older = required.map { ($0, $1.intersection(watches[host.index].older[$0] ?? IntervalSet())) }
+        let fault: KnownFault? = self.missing(of: older, at: host) == nil ? .readyByOldDigest : nil
+        findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had", known: fault)
     }
 
     func checkIsolation(of host: SimulatedHost) {
         guard let process = host.process, let availability = process.core.controllers?.availability.current else { return }
         let (settings, now, members) = (host.settings.availability, findings.clock.now, process.node.members)
+        let ephemeral = hosts.filter(\.settings.machine.isEphemeral).map(\.address)
         let lost = watches[host.index].losses.filter { loss in
             now - loss.at < settings.isolationWindow
-                && members.contains { $0.record.actor == loss.actor && $0.state == .down && !$0.attributes.isEphemeral }
+                && members.contains { $0.record.actor == loss.actor && $0.state == .down && !ephemeral.contains($0.record.address) }
         }
         // After these times, a host accepts its losses.
         guard lost.count >= 2, process.node.aliveMembers.count <= 1, now - host.upSince < settings.lastKnownTime + settings.errorTime,

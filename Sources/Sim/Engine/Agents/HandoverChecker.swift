@@ -1,6 +1,9 @@
 import PatinaProtocol
+import PatinaSimMeasures
 
 /// Checks that when a handover ends, each of the host's versions is either named in its warning or stored on another host.
+///
+/// A host that stops for good without a warning must also not take the last copy of another host's version with it.
 ///
 /// The check cannot wait for the end of the run, because a simulated process serves its peers for longer than an agent would.
 final class HandoverChecker {
@@ -19,6 +22,9 @@ final class HandoverChecker {
     private var ended: [EndedProcess] = []
     /// Whether each host's latest handover is long.
     private var isLong: [Bool]
+    /// The hosts that stop for good, and have ended their handover without a warning.
+    private var retiring: [Int] = []
+    private var warned = VersionSets()
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost]) {
         (self.findings, self.hosts) = (findings, hosts)
@@ -32,11 +38,29 @@ final class HandoverChecker {
         ended.append(EndedProcess(host: host.index, actor: host.identity, generation: generation, ledger: ledger))
     }
 
+    /// A removed host can hand nothing over, and the last host has no peer to take it.
+    private func retires(_ host: SimulatedHost) {
+        retiring.append(host.index)
+        findings.outcome.retirements += 1
+        let staying = hosts.filter { !retiring.contains($0.index) }.map { $0.ledger ?? $0.lastLedger }
+        guard let ledger = host.ledger, !staying.isEmpty, !staying.contains(where: { $0 == nil }), !host.isRemoved else { return }
+        for actor in ledger.actors where actor != host.identity {
+            var missing = ledger[actor]?.complete.subtracting(warned[actor] ?? IntervalSet()) ?? IntervalSet()
+            for other in staying { missing.remove(other?[actor]?.complete ?? IntervalSet()) }
+            guard !missing.isEmpty else { continue }
+            let detail = "node:\(host.index) retires without a warning about the versions \(missing) of \(actor), which no other host has"
+            findings.violated(.handover, detail, known: .handoverToLeavingHost)
+        }
+    }
+
     func began(at host: SimulatedHost) { isLong[host.index] = host.process?.node.unconfirmedVersions ?? 0 > Self.longVersions }
 
     func check(_ outcome: HandoverOutcome, at host: SimulatedHost, in cluster: some ClusterView) {
         if isLong[host.index], outcome.reason == .complete { findings.outcome.longHandovers += 1 }
         isLong[host.index] = false
+        warned.insert(outcome.unconfirmed, of: host.identity)
+        findings.count(.handover, isInForce: true)
+        if host.process?.isStopping == true, outcome.unconfirmed.isEmpty { retires(host) }
         var ledgers = hosts.filter { $0 !== host }.compactMap(\.ledger)
         ledgers += ended.filter { $0.host != host.index && !knowsSuccessor(of: $0, host, in: cluster) }.map(\.ledger)
         // An agent drains its writer before the handover. A simulated one may still be committing a version that its node has not seen.

@@ -1,9 +1,10 @@
 import PatinaHost
 import PatinaProtocol
+import PatinaSimMeasures
 import PatinaStore
 
-/// Checks that the last put of each key is visible, before the next write and at the end, unless it lost a conflict by the merge
-/// rule: a write that its host had not seen is dated later, or inserted the row.
+/// Checks that the last put or deletion of each key is visible, before the next write and at the end, unless it lost a conflict by the
+/// merge rule: a write that its host had not seen is dated later, or inserted the row.
 ///
 /// The manual allows a purge to beat a put if a write of the key was delayed by more than half of the retention. A status must report that.
 final class KeyChecker {
@@ -80,14 +81,16 @@ final class KeyChecker {
 
     /// Judges a key's row, which is empty if there is none, on a host that has all writes of the key.
     func check(_ key: String, _ found: [Value], at host: SimulatedHost) {
-        guard let all = writes[key], let last = all.last, let value = last.value, found != [.text(Array(value.utf8))],
-            !exempted.contains(key), all.allSatisfy({ host.has($0.version) })
+        guard let all = writes[key], let last = all.last,
+            findings.count(.keys, isInForce: !exempted.contains(key) && all.allSatisfy { host.has($0.version) }),
+            !Self.shows(found, last.value)
         else { return }
         let (rivals, margin) = (last.unseen.map { all[$0] }, host.settings.keyRetention / 2)
         guard !rivals.contains(where: { $0.createsRow || $0.latestTime >= last.time }) else { return }
-        let detail = "node:\(host.index) has lost the put of \(key) at \(last.at), which no other write of that key beats"
+        let what = last.value == nil ? "deletion" : "put"
+        let detail = "node:\(host.index) has lost the \(what) of \(key) at \(last.at), which no other write of that key beats"
         guard lateAt[key].map({ $0 > last.at - margin }) == true || rivals.contains(where: { last.at - $0.at > margin }) else {
-            guard refusesReissue(of: last, at: host), someMemberHas(value, for: key) else { return findings.violated(.keys, detail) }
+            guard refusesReissue(of: last, at: host), someMemberHas(last.value, for: key) else { return findings.violated(.keys, detail) }
             return findings.allow(.keys, ifReported: .differingRows, by: [host.index], since: findings.clock.now, detail)
         }
         findings.allow(.keys, ifReported: .purgedKeys, since: last.at, detail)
@@ -99,8 +102,13 @@ final class KeyChecker {
         return refused.contains { $0.example.cause == .forgottenDeletion && $0.example.id.actor == write.version.actor }
     }
 
-    private func someMemberHas(_ value: String, for key: String) -> Bool {
-        hosts.contains { !$0.isRemoved && $0.process.flatMap { try? row(of: key, in: $0) } == [.text(Array(value.utf8))] }
+    private func someMemberHas(_ value: String?, for key: String) -> Bool {
+        hosts.contains { !$0.isRemoved && $0.process.flatMap { try? row(of: key, in: $0) ?? [] }.map { Self.shows($0, value) } == true }
+    }
+
+    /// A deleted key has a mark until it is purged.
+    private static func shows(_ row: [Value], _ value: String?) -> Bool {
+        row.first ?? .null == value.map { .text(Array($0.utf8)) } ?? .null
     }
 }
 

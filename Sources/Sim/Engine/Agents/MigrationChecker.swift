@@ -1,4 +1,5 @@
 import PatinaProtocol
+import PatinaSimMeasures
 import PatinaSimScenario
 import PatinaStore
 
@@ -39,7 +40,6 @@ final class MigrationChecker {
     private let hosts: [SimulatedHost]
     /// Migrations replicate as in release 0.5.0 while a host may run that.
     private let mayBeOld: Bool
-    private let heals: Bool
     private var rows: [Row] = []
     private var fills: [Fill] = []
     private var drops: [Drop] = []
@@ -51,7 +51,6 @@ final class MigrationChecker {
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost]) {
         (self.findings, self.hosts) = (findings, hosts)
         mayBeOld = scenario.faults.contains { $0.kind.hasSuffix("upgrade") }
-        heals = !scenario.faults.contains { $0.length == .forever } && !scenario.hasAbsence(beyond: .tombstones)
     }
 
     // MARK: Transactions
@@ -123,10 +122,12 @@ final class MigrationChecker {
 
     // MARK: Reads
 
+    var hasFills: Bool { !fills.isEmpty }
+
     /// A host has a migration's table or column exactly if it has the migration's rows.
     func read(at host: SimulatedHost) {
-        guard !fills.isEmpty, let store = host.process?.store, host.disk.map({ !$0.isDead && $0.faults.readErrors == 0 }) ?? true,
-            let declared = try? store.declaredSchema(), let inForce = try? store.schemaInForce()
+        guard let store = host.process?.store, let declared = try? store.declaredSchema(),
+            let inForce = try? store.schemaInForce()
         else { return }
         func has(_ fill: Fill, in schema: DeclaredSchema) -> Bool {
             schema.table(id: fill.table).map { table in !table.isHidden && fill.column.map { table.column(id: $0) != nil } ?? true }
@@ -155,6 +156,7 @@ final class MigrationChecker {
     private func isIntact(_ commit: Commit) -> Bool {
         let host = hosts[commit.host]
         return host.writer == commit.writer && !host.hasLostData && !host.isRemoved && host.identity == commit.version.actor
+            && !findings.history.ambiguous.includes(commit.version)
     }
 
     /// Every acknowledged row is in the table that replaced its own, or is reported. So is each value of a dropped column.
@@ -162,7 +164,7 @@ final class MigrationChecker {
         guard let process = members.first?.process, process.store?.acceptsDDL == true else { return }
         let reported = members.flatMap(\.unseenWrites)
         findings.outcome.unseenWrites += UInt64(Set(reported.map(\.version)).count)
-        guard heals, !rows.isEmpty, let schema = try? process.store?.declaredSchema() else { return }
+        guard !rows.isEmpty, let schema = try? process.store?.declaredSchema() else { return }
         func isReported(_ row: Row, _ version: ActorVersion, by drops: [Drop]) {
             let detail =
                 "version \(version.version) of node:\(row.commit.host) wrote row \(row.key), which the drop of "
@@ -174,9 +176,10 @@ final class MigrationChecker {
         }
         func follow(_ row: Row, in id: String, writtenBy commit: Commit) {
             let (version, all) = (commit.version, drops.filter { $0.table == id })
-            guard isIntact(commit), !exempt.contains(id), all.allSatisfy({ isIntact($0.commit) }),
-                members.allSatisfy({ member in member.has(version) && all.allSatisfy { member.has($0.commit.version) } })
-            else { return }
+            let isInForce =
+                isIntact(commit) && !exempt.contains(id) && all.allSatisfy { isIntact($0.commit) }
+                && members.allSatisfy { member in member.has(version) && all.allSatisfy { member.has($0.commit.version) } }
+            guard findings.count(.migratedWrites, isInForce: isInForce) else { return }
             func saw(_ drop: Drop) -> Bool { drop.seen.isComplete(version.actor, version.version) }
             guard let table = schema.table(id: id), !table.isHidden else {
                 let ofTable = all.filter { $0.column == nil }

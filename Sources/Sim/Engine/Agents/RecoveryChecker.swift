@@ -1,5 +1,6 @@
 import PatinaHost
 import PatinaProtocol
+import PatinaSimMeasures
 import PatinaSimScenario
 
 /// The liveness check. From `checks.recovery` after the faults have ended, each host that no fault took for good runs, is ready, accepts
@@ -23,18 +24,29 @@ final class RecoveryChecker {
         answers = Array(repeating: [:], count: scenario.topology.nodes)
     }
 
-    private func isGone(_ host: SimulatedHost) -> Bool { host.isRemoved || host.heldDownBy > 0 }
+    private func isGone(_ host: SimulatedHost) -> Bool { host.isRemoved || host.heldDownBy > 0 || host.listenerFailures > 0 }
 
     private func isDue(_ host: SimulatedHost) -> Bool {
         let bound = host.settings.recoveryTime
         return bound > .zero && !isGone(host) && findings.clock.now >= .zero + (scenario.duration - scenario.drain + bound)
     }
 
-    private func isExplained(_ problem: Symptom) -> Bool {
-        if lasting.contains(where: { $0.matches(problem) }) { return true }
-        guard problem.kind == .cutOff else { return false }
+    private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
+        if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
         // The fault `remove` names only a machine's last actor, so an earlier one stays down.
-        return actors.contains { problem.subject == "\($0.id)" && isGone($0.host) && !($0.host.isRemoved && $0.id == $0.host.identity) }
+        let awaited = actors.filter { isGone($0.host) && !($0.host.isRemoved && $0.id == $0.host.identity) }
+        switch (problem.kind, problem.subject) {
+        case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
+        case (.other, "postponed purge"): return !awaited.isEmpty
+        // Transactions wait for DDL that was lost with its host.
+        case (.unapplied, "schema"): return scenario.sharesSchema && lacksLostVersions(host)
+        default: return false
+        }
+    }
+
+    private func lacksLostVersions(_ host: SimulatedHost) -> Bool {
+        let lost = actors.filter { isGone($0.host) }.compactMap { ($0.host.ledger ?? $0.host.lastLedger)?.completeVersions }
+        return (lost + [findings.history.endangered]).contains { host.ledger?.hasApplied($0) == false }
     }
 
     func started(_ host: SimulatedHost) { if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host)) } }
@@ -50,9 +62,13 @@ final class RecoveryChecker {
         guard isDue(host) else { return }
         guard let problems else { return findings.violated(.recovery, "node:\(host.index) does not run") }
         let lacksWrites = AgentFindings.Report.unappliedWrites.matches
-        if let problem = problems.first(where: { !isExplained($0) }) {
-            findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)")
-        } else if host.process?.core.controllers?.availability.current.isReady != true, !problems.contains(where: lacksWrites) {
+        findings.count(.recovery, isInForce: true)
+        for problem in problems where !isExplained(problem, at: host) {
+            let hasLostPeers = problem.subject == "isolated" && actors.count { isGone($0.host) || $0.id != $0.host.identity } >= 2
+            let fault = hasLostPeers ? .isolationOutlastsLoss : lasting.first { $0.matches(problem) }?.knownFault
+            findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)", known: fault)
+        }
+        if !host.isReady, !problems.contains(where: lacksWrites) {
             findings.violated(.recovery, "node:\(host.index) is not ready" + problems.map { "; \($0.text)" }.joined())
         }
     }

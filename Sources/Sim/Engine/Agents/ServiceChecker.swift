@@ -10,33 +10,35 @@ import PatinaSimMeasures
 /// - It is not served once it has been unhealthy, or its host has been unreachable, for the bound. The exception is a last known instance
 ///   of a doubted host, for a limited time, in an answer that has no other.
 final class ServiceChecker {
-    static let bound = Duration.seconds(15)
-    /// The bound does not end before a host has been in contact with the others, and has caught up, for this long.
-    private static let recoveryBound = Duration.seconds(10)
-    /// How much later a returning host may be served if its peers cannot tell its skipped version numbers from missing versions.
-    private static let skippedNumbersTime = Duration.seconds(8)
-    /// The time in which all hosts learn that another one has returned.
-    private static let noticeTime = Duration.seconds(3)
+    /// How long hosts stay doubted after an isolation has ended.
+    private static let returnTime = Duration.seconds(20)
 
-    var disturbances: Disturbances
+    private enum Expectation {
+        case served
+        /// Its host is restarting, which must not leave the answer empty.
+        case bridged
+        case omitted(reason: String)
+        /// A fault allows either answer.
+        case exempt(HostCheck)
+    }
+
     private let findings: AgentFindings
+    private let history: FaultHistory
     private let hosts: [SimulatedHost]
     private let services: [HostServices]
     /// A host may miss deletions, because it is away for longer than tombstones are kept.
     private let mayDiffer: Bool
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
-    private var excused: [[String]: Instant] = [:]
-    /// The highest version that each observer had of each host when it last had to serve that host. Never iterated.
-    private var servedHeads: [[ActorID]: UInt64] = [:]
+    private var excused: [[Int]: Instant] = [:]
+    /// The last known fault in each observer's answers about each host. Its effect outlasts its cause for a moment. Never iterated.
+    private var marks: [[Int]: (fault: KnownFault, at: Instant)] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
-        (self.findings, self.hosts, self.services, self.mayDiffer) = (findings, hosts, services, mayDiffer)
-        disturbances = Disturbances(hostCount: hosts.count)
+        (self.findings, history, self.hosts, self.services, self.mayDiffer) = (findings, findings.history, hosts, services, mayDiffer)
     }
 
     private var now: Instant { findings.clock.now }
-    private func isPast(_ time: Instant, by extra: Duration = .zero) -> Bool { now - time >= Self.bound + extra }
 
     /// The names of the hosts whose instances DNS would return; nil for an error.
     static func answer(of catalogue: ServiceCatalogue, for service: String) -> [String]? {
@@ -45,119 +47,159 @@ final class ServiceChecker {
             .filter { $0.health <= .warning }.map(\.node.name)
     }
 
-    func check(_ catalogue: ServiceCatalogue, of observer: SimulatedHost, services names: [String]) {
-        // A host that has just started serves what it last knew.
-        guard isPast(observer.upSince), isPast(disturbances.hosts[observer.index].troubledAt) else { return }
-        for service in names {
+    /// Returns a service for which the host gives an error, if there is one.
+    ///
+    /// - Parameter isSample: this is the check that happens once a second.
+    @discardableResult
+    func check(_ catalogue: ServiceCatalogue, of observer: SimulatedHost, services names: [String], isSample: Bool) -> String? {
+        var failing: String?
+        for (number, service) in names.enumerated() {
             let answer = Self.answer(of: catalogue, for: service)
-            let required = hosts.filter { isLive(service, on: $0, for: observer) }
-            let certain = required.filter { isPast(disturbances.hosts[$0.index].awayAt) }
-            if let missing = certain.first(where: { answer?.contains($0.name) != true })
-                ?? (answer?.isEmpty == false ? nil : required.first)
-            {
-                let what = answer == nil ? "gives an error for" : "does not serve"
-                violated(
-                    .liveInstances, by: observer, about: missing, "\(what) the healthy instance of \(service) on node:\(missing.index)")
-            }
-            for host in certain { servedHeads[[observer.identity, host.identity]] = observer.ledger?[host.identity]?.head }
-            findings.outcome.liveInstances += UInt64(required.count)
-            if certain.isEmpty, !required.isEmpty { findings.outcome.bridgedRestarts += 1 }
-            for host in hosts {
-                let key = [observer.name, host.name, service]
-                guard let reason = deathReason(of: service, on: host, for: observer) else { continue }
-                findings.outcome.deadInstances += 1
-                guard answer?.contains(host.name) == true else {
-                    excused[key] = nil
-                    continue
+            if answer == nil { failing = service }
+            let expected = hosts.compactMap { host in expectation(of: service, on: host, for: observer).map { (host, $0) } }
+            let hasCertain = expected.contains { if case .served = $0.1 { true } else { false } }
+            for (host, expectation) in expected {
+                let isServed = answer?.contains(host.name) == true
+                switch expectation {
+                case .exempt(let check): if isSample { findings.count(check, isInForce: false) }
+                case .served, .bridged:
+                    if isSample { findings.count(.liveInstances, isInForce: true) }
+                    findings.outcome.liveInstances += 1
+                    if !hasCertain { findings.outcome.bridgedRestarts += 1 }
+                    if case .bridged = expectation, answer?.isEmpty == false { continue }
+                    guard !isServed else { continue }
+                    let what = answer == nil ? "gives an error for" : "does not serve"
+                    violated(.liveInstances, by: observer, about: host, "\(what) the healthy instance of \(service) on node:\(host.index)")
+                case .omitted(let reason):
+                    findings.outcome.deadInstances += 1
+                    let key = [observer.index, host.index, number]
+                    if isServed { excused[key] = excused[key] ?? now } else if !excused.isEmpty { excused[key] = nil }
+                    let isDoubted =
+                        isServed && !hasCertain && mayDoubt(host, at: observer)
+                        && !history.isPast(excused[key] ?? now, by: observer.settings.availability.lastKnownTime)
+                    if isSample { findings.count(.deadInstances, isInForce: !isDoubted) }
+                    guard isServed, !isDoubted else { continue }
+                    violated(
+                        .deadInstances, by: observer, about: host, "serves the instance of \(service) on node:\(host.index), \(reason)")
                 }
-                let since = excused[key] ?? now
-                excused[key] = since
-                if certain.isEmpty, mayDoubt(host, at: observer), !isPast(since, by: observer.settings.availability.lastKnownTime) {
-                    continue
-                }
-                violated(.deadInstances, by: observer, about: host, "serves the instance of \(service) on node:\(host.index), \(reason)")
             }
         }
+        return failing
     }
 
     private func violated(_ check: HostCheck, by observer: SimulatedHost, about host: SimulatedHost, _ what: String) {
         let detail = "node:\(observer.index) \(what)"
-        let sql = "SELECT id FROM consul_services WHERE node = ?1 UNION SELECT id FROM consul_checks WHERE node = ?1 ORDER BY 1"
-        func rows(at reader: SimulatedHost) -> [[Value]]? { try? reader.process?.rows(of: Statement(sql, .positional([.text(host.name)]))) }
-        guard mayDiffer, rows(at: observer) != rows(at: host) else { return findings.violated(check, detail) }
+        func differ(_ checkColumns: String) -> Bool {
+            let sql =
+                "SELECT id FROM consul_services WHERE node = ?1 UNION SELECT \(checkColumns) FROM consul_checks WHERE node = ?1 ORDER BY 1"
+            let query = Statement(sql, .positional([.text(host.name)]))
+            return (try? observer.process?.rows(of: query)) != (try? host.process?.rows(of: query))
+        }
+        guard mayDiffer, differ("id") else {
+            let fault = KnownFault(behind: check, at: observer, about: host, history) { differ("id || status") }
+            let pair = [observer.index, host.index]
+            if let fault { marks[pair] = (fault, now) }
+            return findings.violated(check, detail, known: marks[pair].flatMap { now - $0.at <= FaultHistory.catchUpTime ? $0.fault : nil })
+        }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
     }
 
-    private func hasRecovered(_ host: SimulatedHost, before time: Instant) -> Bool {
-        time - disturbances.hosts[host.index].recoveringAt >= Self.recoveryBound
+    /// Nil if the instance was never registered, or its state has changed within the bound.
+    private func expectation(of service: String, on host: SimulatedHost, for observer: SimulatedHost) -> Expectation? {
+        let (instance, state) = (services[host.index].instance(of: service), history[host])
+        // A host that has just started or resumed serves what it last knew.
+        let isAwake =
+            history.isPast(observer.upSince)
+            && history.isPast(host === observer ? state.trouble.lastAt : history[observer].trouble.retriedAt)
+        let reachedAt = history[observer, host].reachedAt
+        if instance.wasRegistered, host !== observer, history.isPast(reachedAt) {
+            guard isAwake, history.isPast(state.trouble.lastAt) || !host.isUp, !history.hasClone(host) else {
+                return .exempt(.deadInstances)
+            }
+            return .omitted(reason: "which it has not been able to reach since \(reachedAt)")
+        }
+        guard instance.wasRegistered, let truth = instance.truth, history.isPast(truth.since) else { return nil }
+        let isInTouch = isAwake && (host === observer || history.isPast(history.inTouchSince(observer, host)))
+        guard truth.isHealthy else {
+            guard isInTouch, history.isPast(state.starts[0]), !services[host.index].lacksOwnRows else { return .exempt(.deadInstances) }
+            return .omitted(reason: "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)")
+        }
+        guard isInTouch, isUpToDate(observer), history.isPast(state.faultyDiskAt),
+            history.isPast(state.crashedAt, by: FaultHistory.catchUpTime)
+        else { return .exempt(.liveInstances) }
+        if history.isPast(state.awayAt, by: FaultHistory.catchUpTime) { return .served }
+        // The instance must have been served when the restart began.
+        let start = max(state.isLeaving ? state.starts[1] : state.starts[0], observer.upSince) + FaultHistory.catchUpTime
+        let servedSince = max(truth.since, start, history.inTouchSince(observer, host), state.faultyDiskAt) + FaultHistory.bound
+        let isQuick = state.awayAt - state.leftAt < observer.settings.availability.restartTime / 2
+        return isQuick && servedSince < state.leftAt && state.failsToStartAt < state.leftAt ? .bridged : .exempt(.liveInstances)
     }
 
-    /// Whether no fault has touched the two hosts or the network for the bound, apart from their disks and the host's processes.
-    private func areInTouch(_ host: SimulatedHost, _ observer: SimulatedHost) -> Bool {
-        guard isPast(disturbances.hosts[host.index].troubledAt) else { return false }
-        return host === observer || isPast(disturbances.networkAt) && hasRecovered(observer, before: now)
-    }
-
+    /// A host that says that it is not ready may give errors while a peer is away.
+    ///
     /// A host whose disk has recovered gets what it could not store with its next sync, which may be a whole interval away.
     private func isUpToDate(_ observer: SimulatedHost) -> Bool {
-        guard let process = observer.process, process.core.controllers?.readiness.isReady == true, hasRecovered(observer, before: now)
-        else { return false }
-        return isPast(disturbances.hosts[observer.index].faultyDiskAt, by: process.node.configuration.sync.maximumInterval)
+        history.isPast(observer.upSince, by: FaultHistory.catchUpTime)
+            && (observer.isReady || history.isPast(history.peersWorkSince(of: observer), by: FaultHistory.catchUpTime))
+            && history.isPast(history[observer].faultyDiskAt, by: observer.settings.sync.maximumInterval)
     }
-
-    /// True also during a graceful restart, which must not leave an answer empty.
-    private func isLive(_ service: String, on host: SimulatedHost, for observer: SimulatedHost) -> Bool {
-        let state = disturbances.hosts[host.index]
-        guard let truth = services[host.index].instance(of: service).truth, truth.isHealthy, isPast(truth.since) else { return false }
-        guard areInTouch(host, observer), isPast(disturbances.networkAt), isPast(state.crashedAt), isPast(state.faultyDiskAt),
-            isUpToDate(observer)
-        else { return false }
-        guard !isPast(state.awayAt) else {
-            return hasRecovered(host, before: hasNewSkips(host, for: observer) ? now - Self.skippedNumbersTime : now)
-        }
-        // The instance must have been served when the restart began.
-        let before = state.leftAt - Self.bound
-        let limit = observer.settings.availability.restartTime
-        let isQuick = state.awayAt - state.leftAt < limit / 2 && state.recoveringAt - state.leftAt < limit - Self.noticeTime
-        let start = state.isLeaving ? state.starts[1] : state.starts[0]
-        return isQuick && state.wasRecoveringAt <= state.leftAt - Self.recoveryBound && hasRecovered(observer, before: state.leftAt)
-            && max(truth.since, start, observer.upSince, disturbances.networkAt, state.troubledAt, state.faultyDiskAt) < before
-    }
-
-    /// Whether the host has skipped numbers since the observer last had to serve it, apart from those that its process advertises.
-    private func hasNewSkips(_ host: SimulatedHost, for observer: SimulatedHost) -> Bool {
-        guard host !== observer, var gaps = host.ledger?[host.identity]?.gaps, let life = host.process?.store?.life else { return false }
-        if life.head < life.floor { gaps.remove((life.head + 1)...life.floor) }
-        return gaps.max ?? 0 > servedHeads[[observer.identity, host.identity]] ?? 0
-    }
-
-    /// Why an instance must not be served; nil if it may be.
-    private func deathReason(of service: String, on host: SimulatedHost, for observer: SimulatedHost) -> String? {
-        let state = disturbances.hosts[host.index]
-        if host !== observer, isPast(state.reachedAt[observer.index]), isPast(state.troubledAt) || !host.isUp, !hasClone(host) {
-            return "which it has not been able to reach since \(state.reachedAt[observer.index])"
-        }
-        guard let truth = services[host.index].instance(of: service).truth, !truth.isHealthy, isPast(truth.since),
-            areInTouch(host, observer),
-            isPast(state.starts[0]), now - services[host.index].lackedOwnRowsAt >= Self.recoveryBound
-        else { return nil }
-        return "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)"
-    }
-
-    private func hasClone(_ host: SimulatedHost) -> Bool { hosts.contains { $0 !== host && $0.identity == host.identity } }
 
     /// Whether the host may be restarting, may have a full disk, or may be lost in an isolation, or the observer may be out of date.
     private func mayDoubt(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
-        let (state, settings) = (disturbances.hosts[host.index], observer.settings.availability)
-        if !isPast(state.leftAt, by: settings.restartTime) || !isPast(state.faultyDiskAt) { return true }
-        if !isUpToDate(observer) { return true }
+        let state = history[host]
+        if !history.isPast(state.leftAt, by: observer.settings.availability.restartTime) || !history.isPast(state.faultyDiskAt) {
+            return true
+        }
         // A doubt lasts while the members return, and one that is only suspected adds to it.
-        let lost = hosts.count { $0 !== observer && now - disturbances.hosts[$0.index].reachedAt[observer.index] > .seconds(2) }
-        let lastLoss = hosts.filter { $0 !== host }.flatMap { other in
-            let state = disturbances.hosts[other.index]
-            return [state.crashedAt, state.troubledAt]
-        }.max()
-        return lost >= 2 || !isPast(max(disturbances.networkAt, lastLoss ?? .zero), by: .seconds(20))
+        let lost = hosts.count { other in
+            guard other !== observer else { return false }
+            return !history.isPast(
+                max(history[other].crashedAt, history[other].awayAt, history.inTouchSince(observer, other)), by: Self.returnTime)
+        }
+        return !isUpToDate(observer) || lost >= 2
+    }
+}
+
+extension KnownFault {
+    /// The known fault that explains a wrong answer about a host's instance, if any.
+    fileprivate init?(
+        behind check: HostCheck, at observer: SimulatedHost, about host: SimulatedHost, _ history: FaultHistory, rowsDiffer: () -> Bool
+    ) {
+        var isBehind: Bool {
+            guard !history.isPast(history[observer, host].reachedAt) else { return false }
+            // What was held back is applied after the fault, and not all at once.
+            let heldAt = history[observer].holdsTablesAt
+            if host !== observer || host.writer != host.index, !history.isPast(heldAt), history.now - heldAt >= Referee.checkInterval {
+                return true
+            }
+            if check == .deadInstances { return rowsDiffer() }
+            // Either host may also wait for its first sync, or the evidence of the checks may queue behind versions.
+            let ledgers = [observer, host].compactMap(\.ledger)
+            return !observer.isReady || !host.isReady || ledgers.contains { $0.fingerprint != ledgers[0].fingerprint }
+        }
+        // A host probes one member in each period.
+        var isStillProbing: Bool {
+            let (reachedAt, lost) = (
+                history[observer, host].reachedAt, history.links[observer.index].count { history.isPast($0.reachedAt) }
+            )
+            return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
+                && observer.aliveMembers.contains { $0.actor == host.identity }
+        }
+        if check == .deadInstances, !history.isPast(history[host].failsToStartAt, by: .seconds(3)) {
+            self = .startLoopRenewsDoubt
+        } else if check == .deadInstances, isStillProbing {
+            self = .isolationNoticedLate
+        } else if history.hasBrokenLink(observer), !observer.isReady {
+            self = .unreachablePeerAwaited
+        } else if check == .liveInstances, history.hasBrokenLink(observer, to: host) {
+            self = .indirectHostUnknown
+        } else if !history.isPast(history[observer].holdsTablesAt), isBehind {
+            self = .catalogWithheld
+        } else if !history.isPast(max(history[observer].thinLinkAt, history[host].thinLinkAt)), isBehind {
+            self = .catalogBehindBacklog
+        } else {
+            return nil
+        }
     }
 }

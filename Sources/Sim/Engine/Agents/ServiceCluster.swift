@@ -8,21 +8,19 @@ final class ServiceCluster: @unchecked Sendable {
     private let hosts: [SimulatedHost]
     let machines: [HostServices]
     private let clock: VirtualClock
-    private let transport: SimulatedTransport
+    private let history: FaultHistory
     private let subscribers: SubscriberPool
     private let checker: ServiceChecker
     private let watchers: [ServiceWatcher]
     private let names: [String]
-    /// The hosts whose database was replaced while they were down.
-    private var replaced: [Int] = []
     /// Called after every update of a host's catalog.
     var catalogueChanged: (SimulatedHost) -> Void = { _ in }
 
     init(
-        _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ transport: SimulatedTransport,
-        _ subscribers: SubscriberPool, mayDiffer: Bool, workloadServices: [String]
+        _ findings: AgentFindings, hosts: [SimulatedHost], faults: FaultPlan, _ subscribers: SubscriberPool, mayDiffer: Bool,
+        workloadServices: [String]
     ) {
-        (self.hosts, self.transport, self.subscribers, clock) = (hosts, transport, subscribers, findings.clock)
+        (self.hosts, history, self.subscribers, clock) = (hosts, findings.history, subscribers, findings.clock)
         machines = hosts.map { _ in HostServices(clock: findings.clock) }
         let containers = faults.occurrences.compactMap { $0.action as? ContainerAction }
         for machine in machines where !containers.isEmpty { machine.engine = SimulatedEngine(clock: findings.clock) }
@@ -33,59 +31,28 @@ final class ServiceCluster: @unchecked Sendable {
         watchers = names.map { ServiceWatcher(of: $0, findings, indexes: indexes) }
     }
 
-    private func sample() { checker.disturbances.sample(hosts, transport.network, now: clock.now) }
-
     // MARK: Processes
 
     /// Call when a host has a new process, before its node starts.
     func attach(to host: SimulatedHost) {
         guard let process = host.process else { return }
         let index = host.index
-        checker.disturbances.hosts[index].starts = [checker.disturbances.hosts[index].starts[1], clock.now]
-        if checker.disturbances.hosts[index].isLeaving {
-            (checker.disturbances.hosts[index].isLeaving, checker.disturbances.hosts[index].awayAt) = (false, clock.now)
-        } else {
-            checker.disturbances.hosts[index].crashedAt = clock.now
-        }
         process.agent?.services = ServiceProcess(of: process, at: host, machines[index], clock: clock) { [unowned self] in
             subscribers.scheduleTurn(at: hosts[index])
         } changed: { [unowned self] in
             guard let services = hosts[index].services, services.controller.isRunning else { return }
             // A wrong answer may last for less than a second.
-            if !services.isStopping { checker.check(services.catalogue, of: hosts[index], services: names) }
+            if !services.isStopping { checker.check(services.catalogue, of: hosts[index], services: names, isSample: false) }
             catalogueChanged(hosts[index])
         }
-        sample()
-    }
-
-    func leaves(_ host: SimulatedHost) {
-        host.services?.stop()
-        guard !checker.disturbances.hosts[host.index].isLeaving else { return }
-        (checker.disturbances.hosts[host.index].isLeaving, checker.disturbances.hosts[host.index].leftAt) = (true, clock.now)
-        checker.disturbances.hosts[host.index].wasRecoveringAt = checker.disturbances.hosts[host.index].recoveringAt
-        sample()
-    }
-
-    func processEnds(at host: SimulatedHost) {
-        sample()
-        if !checker.disturbances.hosts[host.index].isLeaving { checker.disturbances.hosts[host.index].crashedAt = clock.now }
-        host.services?.end()
     }
 
     func databaseReplaced(at host: SimulatedHost, by fault: DiskFault) {
         let keepsFiles = if case .restoreBackup(let reservation) = fault { reservation != .lost } else { false }
         machines[host.index].databaseReplaced(losingFiles: !keepsFiles)
-        replaced.append(host.index)
     }
 
     // MARK: Faults
-
-    /// Call before any fault starts or ends.
-    func note(_ action: any FaultAction, isStart: Bool) {
-        guard !(action is ServiceAction || action is ContainerAction || action is CommandAction) else { return }
-        sample()
-        checker.disturbances.note(action, isStart: isStart, now: clock.now)
-    }
 
     /// Returns whether the action had an effect.
     func begin(_ action: ServiceAction, at host: SimulatedHost, firing: Int) -> Bool {
@@ -138,18 +105,18 @@ final class ServiceCluster: @unchecked Sendable {
 
     // MARK: Checks
 
-    func checkPeriodically() {
+    /// Returns for each host a service for which it gives an error, if there is one.
+    func checkPeriodically() -> [String?] {
         for machine in machines { machine.engine?.advance() }
-        for index in replaced { checker.disturbances.hosts[index].troubledAt = clock.now }
-        replaced.removeAll { hosts[$0].isUp }
-        sample()
-        for (host, machine) in zip(hosts, machines) where machine.lacksOwnRows {
-            machine.lacksOwnRows = !host.isUp || !checker.disturbances.isSettled(host.index, now: clock.now)
-            machine.lackedOwnRowsAt = clock.now
+        for (host, machine) in zip(hosts, machines) where machine.lacksOwnRows && host.isReady {
+            let running = hosts.filter { $0.isUp && !$0.isRemoved }
+            machine.lacksOwnRows = !running.allSatisfy { history.isPast(max($0.upSince, history.inTouchSince(host, $0))) }
         }
         let catalogues = hosts.map { host in host.services.flatMap { $0.takesRequests && !host.isStalled ? $0.catalogue : nil } }
-        for case (let host, let catalogue?) in zip(hosts, catalogues) { checker.check(catalogue, of: host, services: names) }
-        for watcher in watchers { watcher.step(among: catalogues) }
+        defer { for watcher in watchers { watcher.step(among: catalogues) } }
+        return zip(hosts, catalogues).map { host, catalogue in
+            catalogue.flatMap { checker.check($0, of: host, services: names, isSample: true) }
+        }
     }
 }
 

@@ -110,15 +110,35 @@ package struct AcknowledgedWrites {
         for write in unified(writes) { exempted.insert(RowKey(table: write.table, key: write.key)) }
     }
 
-    /// Excludes the rows that a client has deleted, and some versions with their rows.
-    mutating func exemptDeletedRows(andVersions excused: [ActorID: IntervalSet]) {
+    /// Excludes some versions with their rows, and optionally the rows that a client has deleted.
+    mutating func exempt(versions excused: VersionSets, andDeletedRows: Bool) {
         func isExcused(_ entry: Entry) -> Bool {
             versions[entry.host].flatMap { excused[$0.actor]?.contains(entry.version ?? 0) } == true
         }
         // unordered: the result is a set.
-        let keys = rows.filter { $0.value.contains { $0.isDeletion || isExcused($0) } }.keys
+        let keys = rows.filter { $0.value.contains { andDeletedRows && $0.isDeletion || isExcused($0) } }.keys
         exempted.formUnion(keys)
         versions = versions.mapValues { ($0.actor, $0.versions.subtracting(excused[$0.actor] ?? IntervalSet())) }
+    }
+
+    /// The number of written rows, and of those that the check covers.
+    var rowCounts: (written: Int, checked: Int) { (rows.count, rows.count - exempted.count { rows[$0] != nil }) }
+
+    /// A record of only the rows that a single machine has written. Its writes stay in order when it loses data.
+    ///
+    /// - Parameter mayLose: whether a version of a writer may lose against the machine's earlier ones.
+    func ofSoleWriters(among machines: Int, mayLose: (_ writer: Int, _ version: UInt64) -> Bool) -> AcknowledgedWrites {
+        var sole = self
+        // unordered: each row is treated by itself.
+        for (key, entries) in rows {
+            let machine = entries[0].host % machines
+            if case .count = entries[0].write.kind { sole.exempted.insert(key) }
+            if entries.contains(where: { $0.host % machines != machine }) { sole.exempted.insert(key) }
+            sole.rows[key] = entries.map { entry in
+                Entry(host: machine, version: entry.version.flatMap { mayLose(entry.host, $0) ? nil : $0 }, write: entry.write)
+            }
+        }
+        return sole
     }
 
     /// Records a transaction that may or may not have committed.

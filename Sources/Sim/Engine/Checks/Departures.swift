@@ -23,6 +23,7 @@ package struct Departures {
         let process: Int?
         /// An operator has had it forgotten, so its own packets may add it again.
         var isForgotten = false
+        let at: Instant
     }
 
     /// The identity under which a process takes part in membership.
@@ -48,7 +49,10 @@ package struct Departures {
     private var gone: [Key: Gone] = [:]
     private var claimants: [Name: Claimant] = [:]
 
-    package init() {}
+    private let forgetTime: Duration?
+
+    /// - Parameter forgetTime: how long observers remember a member that is down; nil means for ever.
+    package init(forgetTime: Duration? = nil) { self.forgetTime = forgetTime }
 
     /// Records that a process uses a generation, or refuted a suspicion under it.
     ///
@@ -69,24 +73,28 @@ package struct Departures {
     }
 
     /// - Parameter incarnation: the incarnation that was declared down, or nil if the observer has newer information.
-    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, processID: Int) {
-        depart(record, incarnation: incarnation, leftGracefully: false, at: observer, processID: processID)
+    package mutating func declaredDown(_ record: MemberRecord, incarnation: UInt64?, at observer: Int, processID: Int, now: Instant = .zero)
+    {
+        depart(record, incarnation: incarnation, leftGracefully: false, at: observer, processID: processID, now: now)
     }
 
-    package mutating func left(_ record: MemberRecord, at observer: Int, processID: Int) {
-        depart(record, incarnation: nil, leftGracefully: true, at: observer, processID: processID)
+    package mutating func left(_ record: MemberRecord, at observer: Int, processID: Int, now: Instant = .zero) {
+        depart(record, incarnation: nil, leftGracefully: true, at: observer, processID: processID, now: now)
     }
 
     package mutating func forgot(_ actor: ActorID, at observer: Int, processID: Int) {
         gone[Key(observer: observer, processID: processID, actor: actor)]?.isForgotten = true
     }
 
-    private mutating func depart(_ record: MemberRecord, incarnation: UInt64?, leftGracefully: Bool, at observer: Int, processID: Int) {
+    private mutating func depart(
+        _ record: MemberRecord, incarnation: UInt64?, leftGracefully: Bool, at observer: Int, processID: Int, now: Instant
+    ) {
         let key = Key(observer: observer, processID: processID, actor: record.actor)
         if let known = gone[key], known.generation > record.generation { return }
         let claimant = claimants[Name(actor: record.actor, generation: record.generation)]
         gone[key] = Gone(
-            generation: record.generation, incarnation: incarnation, leftGracefully: leftGracefully, process: claimant?.process)
+            generation: record.generation, incarnation: incarnation, leftGracefully: leftGracefully, process: claimant?.process,
+            at: now)
     }
 
     /// True if a member that comes up should have stayed down.
@@ -99,6 +107,8 @@ package struct Departures {
         now: Instant = .zero
     ) -> Bool {
         guard let gone = gone[Key(observer: observer, processID: processID, actor: record.actor)] else { return false }
+        // It then believes a returning host that still lists the member.
+        if let forgetTime, now - gone.at >= forgetTime { return false }
         let claimant = claimants[Name(actor: record.actor, generation: record.generation)]
         // A host whose disk was rolled back runs with an earlier generation, and an observer that has forgotten it knows no later one.
         if gone.isForgotten, let claimant, claimant.hasLostData, running() == claimant.process { return false }

@@ -80,7 +80,7 @@ extension Referee {
             do throws(UnreadableContent) {
                 // Check each distinct set of rows only once.
                 guard let digest = try cluster.contentDigest(at: node), verified.insert(digest).inserted else { continue }
-                if let wrong = try wrongRow(at: node, in: cluster) { return lost(node.index, ", \(wrong)") }
+                if let wrong = try wrongRow(at: node, among: acknowledged, in: cluster) { return lost(node.index, ", \(wrong)") }
             } catch {
                 return lost(node.index, " cannot be read: \(error.reason)")
             }
@@ -101,7 +101,9 @@ extension Referee {
         return acknowledged.missing(from: all)
     }
 
-    private func wrongRow<Cluster: ClusterView>(at node: Cluster.Observed, in cluster: Cluster) throws(UnreadableContent) -> String? {
+    func wrongRow<Cluster: ClusterView>(
+        at node: Cluster.Observed, among writes: AcknowledgedWrites, in cluster: Cluster
+    ) throws(UnreadableContent) -> String? {
         for (index, table) in scenario.tables.enumerated() where !scenario.migratedTables.contains(table.name) {
             // Values written by `sql` workloads do not encode write numbers.
             guard let key = table.keys.first, !scenario.sqlTables.contains(where: { $0.name == table.name }) else { continue }
@@ -116,7 +118,7 @@ extension Referee {
             }
             guard isJudged else { continue }
             if hasUnknownKey { return "table \(table.name) has a row whose key no workload generates" }
-            if let wrong = acknowledged.wrong(table: index, rows: rows) { return "table \(table.name), \(wrong)" }
+            if let wrong = writes.wrong(table: index, rows: rows) { return "table \(table.name), \(wrong)" }
         }
         return nil
     }

@@ -22,7 +22,7 @@ package final class Referee {
     /// Nil unless the scenario checks for stalled transfers.
     package let progress: SyncProgress?
     private let placement: [Int]
-    private var departures = Departures()
+    private var departures: Departures
     private var incarnations = Incarnations()
     /// The number of active faults, and when the last one ended.
     private var activeFaults = 0
@@ -46,6 +46,7 @@ package final class Referee {
     package init(scenario: Scenario, faults: FaultPlan) {
         self.scenario = scenario
         self.faults = faults
+        departures = Departures(forgetTime: scenario.node.membership.forgetDownAfter)
         placement = scenario.topology.placement
         applications = scenario.checks.contains(.always(.noDuplicateApply)) ? AppliedOnce() : nil
         progress = SyncProgress(scenario: scenario)
@@ -157,7 +158,8 @@ package final class Referee {
                 for machine in cluster.observed where machine.isUp && machine.identity == record.actor { speaks(machine) }
                 let member = member(record, at: node)
                 departures.declaredDown(
-                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, processID: node.processID)
+                    record, incarnation: member?.state == .down ? member?.incarnation : nil, at: node.index, processID: node.processID,
+                    now: now)
             }
             declaredDown(record, by: node, in: cluster)
         case .memberSuspected(let record):
@@ -181,7 +183,7 @@ package final class Referee {
                     .noResurrection, at: now,
                     "node:\(node.index) revived \(record.address) with generation \(record.generation), which had departed")
             }
-        case .memberLeft(let record): departures.left(record, at: node.index, processID: node.processID)
+        case .memberLeft(let record): departures.left(record, at: node.index, processID: node.processID, now: now)
         case .confirmed(_, let confirmation): confirmed(confirmation, to: node, in: cluster)
         case .left: break
         }

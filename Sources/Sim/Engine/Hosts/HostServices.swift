@@ -35,6 +35,8 @@ final class SimulatedInstance: @unchecked Sendable {
     private let clock: VirtualClock
     /// Nil while a request is under way, and after one has failed.
     var isRegistered: Bool? = false { didSet { update() } }
+    /// A client has tried to register it at some time.
+    private(set) var wasRegistered = false
     var isDrained: Bool? = false { didSet { update() } }
     /// The kinds of checks that may be registered.
     var checks: [ServiceAction.Check] = [] { didSet { update() } }
@@ -59,6 +61,7 @@ final class SimulatedInstance: @unchecked Sendable {
 
     private func update() {
         let (known, holds) = (clock.now + Self.checkTime, [isRegistered == false, isDrained == true, isFailing])
+        if isRegistered != false { wasRegistered = true }
         // A deregistration must not interrupt a death. If another reason ends, hosts may learn of that before they learn of the next.
         if holds[0], deadSince[0] == nil, let truth, !truth.isHealthy { deadSince[0] = truth.since }
         deadSince = zip(holds, deadSince).map { $0 ? $1 ?? known : nil }
@@ -82,8 +85,6 @@ final class HostServices {
     var engine: SimulatedEngine?
     /// The database was replaced and has not caught up, so a change of maintenance mode may lose against an earlier one.
     var lacksOwnRows = false
-    /// The last time at which that was so. Until then, the rows of its predecessor may be unknown to it.
-    var lackedOwnRowsAt = Instant.distantPast
     private let clock: VirtualClock
 
     init(clock: VirtualClock) { self.clock = clock }

@@ -39,6 +39,12 @@ extension SimulatedHost {
         process?.leases.waiting = []
     }
 
+    /// Whether `/v1/ready` returns 200.
+    var isReady: Bool { process?.core.controllers?.availability.current.isReady == true }
+
+    /// The scenario accepts that its rows do not match their bookkeeping until an audit has repaired them.
+    var awaitsRepair: Bool { foreignRows > 0 && settings.acceptsLimits }
+
     /// True if the store may fail or be corrupt. Reading such a disk consumes random numbers and so changes the run.
     package var hasFailingDisk: Bool { isDamaged || disk.map { $0.isDead || $0.faults != SimulatedDisk.Faults() } == true }
 

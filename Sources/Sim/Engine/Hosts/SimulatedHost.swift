@@ -44,6 +44,10 @@ package final class SimulatedHost {
     @exclusivity(unchecked) package var upSince = Instant.zero
     /// The number of active faults that keep the host down.
     var heldDownBy = 0
+    /// The number of active faults that keep its processes from opening their listeners.
+    var listenerFailures = 0
+    /// The number of rows that another program has changed.
+    var foreignRows = 0
     /// The number of active faults that pause the host.
     @exclusivity(unchecked) package var pausedBy = 0
     /// The firings that keep the host down or paused.

@@ -16,14 +16,16 @@ final class OracleChecker {
     private let referee: Referee
     /// True if some host is or will be a clone, which may use a version number a second time.
     private let hasClones: Bool
-    /// The versions that a host may lack. Never iterated.
-    private var refused: Versions = [:]
+    /// The versions that a host may lack.
+    private var refused = VersionSets()
+    /// A row that another program changed was left out, because audits repair nothing while the hosts' ledgers differ.
+    private(set) var hasSkippedForeignRow = false
 
     init(scenario: Scenario, faults: FaultPlan, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
         hasClones = faults.occurrences.contains { ($0.action as? DiskAction)?.isClone == true }
         log.tombstoneRetention = scenario.node.machine.tombstoneRetention
-        log.exemptsDeletedRows = !scenario.node.checksExpiredDeletions
+        log.exemptsDeletedRows = scenario.node.acceptsLimits && scenario.hasAbsence(beyond: .tombstones)
     }
 
     func record(_ chunks: [Chunk], version: UInt64, by host: SimulatedHost) {
@@ -50,8 +52,8 @@ final class OracleChecker {
         }
     }
 
-    /// With `checks.expired_deletions = false`, exempts the deleted rows from the final checks, and the transactions that some live hosts
-    /// have and others have refused or withheld. Returns the hosts that lack such a transaction, which must report that.
+    /// Exempts the deleted rows from the final checks, and the transactions that some live hosts have and others have refused or withheld.
+    /// Returns the hosts that lack such a transaction, which must report that.
     func exemptExpiredDeletions() -> [Int] {
         guard log.exemptsDeletedRows else { return [] }
         var lacking: Set<Int> = []
@@ -60,13 +62,27 @@ final class OracleChecker {
             for version in log.versions(of: actor) where known[actor]?.contains(version) == true {
                 let without = hosts.filter { $0.ledger?.isComplete(actor, version) == false }
                 if without.isEmpty { continue }
-                log.exemptRows(of: actor, version)
-                refused[actor, default: IntervalSet()].insert(version)
+                refused.insert(IntervalSet(version...version), of: actor)
                 lacking.formUnion(without.map(\.index))
             }
         }
-        referee.acknowledged.exemptDeletedRows(andVersions: refused)
+        for row in log.rows(writtenBy: refused) { log.exempt(row) }
+        referee.acknowledged.exempt(versions: refused, andDeletedRows: true)
         return lacking.sorted()
+    }
+
+    /// Exempts those of some transactions that no live host has from the final checks, with their rows. Returns their number.
+    func exemptDestroyed(among endangered: VersionSets) -> UInt64 {
+        var (lost, count) = (VersionSets(), UInt64(0))
+        let known = knownVersions
+        for (actor, versions) in endangered {
+            let gone = versions.subtracting(known[actor] ?? IntervalSet())
+            lost.insert(gone, of: actor)
+            count += gone.count
+        }
+        for row in log.rows(writtenBy: lost) { log.exempt(row) }
+        referee.acknowledged.exempt(versions: lost, andDeletedRows: false)
+        return count
     }
 
     /// The versions that any live node has.
@@ -136,8 +152,9 @@ final class OracleChecker {
             while let row = try cursor.next() { rows.append((Array(row.prefix(keys.count)), Array(row.dropFirst(keys.count)))) }
             var outcome = outcome
             if !refused.isEmpty {
-                // A known fault: audits repair nothing while the hosts' ledgers differ.
-                outcome.tables[index].exempt.formUnion(rows.filter { $0.values.contains(where: ForeignWriteAction.wrote) }.map(\.key))
+                let foreign = rows.filter { $0.values.contains(where: ForeignWriteAction.wrote) }.map(\.key)
+                outcome.tables[index].exempt.formUnion(foreign)
+                if !foreign.isEmpty { hasSkippedForeignRow = true }
             }
             let lost = try lostVersions(of: table.name, columns: table.columns, at: host, losses: losses)
             let difference = outcome.difference(

@@ -9,14 +9,16 @@ final class SharedSchemaChecker {
     private var marked: [(row: MarkedRow, host: Int, writer: Int)] = []
     /// The table that each version with a marked row wrote, under the name that it had then.
     private var tables: [ActorVersion: DeclaredTable] = [:]
-    /// Nodes that a fault cuts off for good, or for longer than they keep tombstones, cannot agree.
+    /// Nodes that a fault cuts off for good cannot agree.
     private let heals: Bool
     private let hosts: [SimulatedHost]
+    private let tableNames: [String]
 
     /// Returns nil unless the scenario has DDL.
     init?(scenario: Scenario, hosts: [SimulatedHost]) {
         guard scenario.sharesSchema else { return nil }
-        (self.hosts, heals) = (hosts, !scenario.faults.contains { $0.length == .forever } && !scenario.hasAbsence(beyond: .tombstones))
+        tableNames = scenario.writtenTables.map(\.name)
+        (self.hosts, heals) = (hosts, !scenario.faults.contains { $0.length == .forever })
     }
 
     func acknowledged(_ row: MarkedRow, version: UInt64, by host: SimulatedHost) {
@@ -24,11 +26,16 @@ final class SharedSchemaChecker {
         tables[ActorVersion(host.identity, version)] = row.table
     }
 
-    var failures: [SimulationReport.CheckResult] {
-        let stores = hosts.filter { !$0.isRemoved }.compactMap { host in host.process?.store.map { (name: "node:\(host.index)", store: $0) }
+    /// - Parameter absent: the nodes that were away for longer than tombstones are kept. Others may refuse their rows.
+    func failures(without absent: [Int]) -> [SimulationReport.CheckResult] {
+        let members = hosts.filter { !$0.isRemoved && !absent.contains($0.index) }
+        let stores = members.compactMap { host in host.process?.store.map { (name: "node:\(host.index)", store: $0) } }
+        let required = marked.filter { row in members.contains { $0.index == row.host && $0.writer == row.writer && !$0.hasLostData } }
+        // `matches-oracle` compares the scenario's own tables row by row.
+        let differing = absent.isEmpty ? [] : tableNames
+        guard heals, let problem = SharedSchemaAudit.problem(in: stores, marked: required.map(\.row), differing: differing) else {
+            return []
         }
-        let required = marked.filter { hosts[$0.host].writer == $0.writer && !hosts[$0.host].hasLostData && !hosts[$0.host].isRemoved }
-        guard heals, let problem = SharedSchemaAudit.problem(in: stores, marked: required.map(\.row)) else { return [] }
         return [SimulationReport.CheckResult(name: SimulationReport.sharedSchemaCheck, valid: false, detail: problem)]
     }
 

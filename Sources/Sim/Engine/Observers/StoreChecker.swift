@@ -73,15 +73,18 @@ final class StoreChecker {
     }
 
     /// Faults that change rows behind the store's back, or roll back versions that other nodes have.
-    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore-backup", "disk-rollback", "clone"]
+    private static let corruptingFaults: Set<String> = ["foreign-write", "bit-flip", "restore", "restore-backup", "disk-rollback", "clone"]
 
     /// An implicit check. Unless a fault corrupted a store or a schema change dropped data, any difference that an audit finds is a merge
     /// bug.
-    func differingReplicas(losses: SchemaLosses) -> SimulationReport.CheckResult? {
+    ///
+    /// - Parameter explained: the number of rows that faults may have damaged, if it is known.
+    func differingReplicas(losses: SchemaLosses, explained: UInt64?) -> SimulationReport.CheckResult? {
         let (repaired, refused, open) = (referee.metrics.repairedRows, referee.metrics.refusedRepairs, referee.metrics.openRows)
-        let isCorrupted = !losses.isEmpty || scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
+        let isCorrupted = !losses.isEmpty || explained == nil && scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
         // After such an absence, rows may differ in ways that no audit can decide or repair.
-        guard repaired > 0 || refused + open > 0 && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
+        let limit = explained ?? 0
+        guard repaired > limit || refused + open > limit && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
             name: "replicas agree", valid: false,
             detail: "audits repaired \(repaired) rows, failed \(refused) repairs, and left \(open) that still differ")

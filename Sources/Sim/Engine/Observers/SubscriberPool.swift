@@ -58,7 +58,7 @@ final class SubscriberPool {
             check(client, at: host, queries)
             if !queries.subscriptions.needsTurn { time(client) }
         }
-        for query in queries.subscriptions.takeRepairs() where referee.checks.watches(.eventsMatchQuery) {
+        for query in queries.subscriptions.takeRepairs() where referee.checks.watches(.eventsMatchQuery) && !host.awaitsRepair {
             referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(query): an audit had to repair the result")
         }
         // Continue while queries are deferred or clients still have to connect.
@@ -101,7 +101,7 @@ final class SubscriberPool {
     }
 
     private func check(_ client: SimulatedSubscriber, at host: SimulatedHost, _ queries: HostSubscriptions) {
-        guard referee.checks.watches(.eventsMatchQuery) else { return }
+        guard referee.checks.watches(.eventsMatchQuery), !host.awaitsRepair else { return }
         func violated(_ reason: String) {
             referee.checks.violated(.eventsMatchQuery, at: clock.now, "node:\(host.index), \(client.subscriber.query.sql): \(reason)")
         }

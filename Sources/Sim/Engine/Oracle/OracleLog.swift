@@ -16,6 +16,8 @@ package struct OracleLog {
     private var written: [[UInt64: [OracleEvent]]] = []
     /// The versions that wrote each row. Never iterated.
     private var writes: [OracleRowName: [(writer: Int, version: UInt64)]] = [:]
+    /// In the order in which they were first written.
+    private(set) var rows: [OracleRowName] = []
     var mutation: OracleMutation?
     /// How long nodes keep tombstones; nil means forever.
     var tombstoneRetention: Duration?
@@ -47,18 +49,19 @@ package struct OracleLog {
                 event.written = chunk.timestamp.unixNanoseconds
                 events.append(event)
                 if exemptsDeletedRows, row.causalLength > 1 { exempt[table, default: []].insert(name.key) }
+                if writes[name] == nil { rows.append(name) }
                 if writes[name]?.last.map({ $0 != (writer, version) }) ?? true { writes[name, default: []].append((writer, version)) }
             }
         }
         written[writer][version] = (again ? written[writer][version] ?? [] : []) + events
     }
 
-    /// Exempts the rows that a version wrote from the comparison.
-    mutating func exemptRows(of actor: ActorID, _ version: UInt64) {
-        for event in actors.firstIndex(of: actor).flatMap({ written[$0][version] }) ?? [] {
-            exempt[event.row.table, default: []].insert(event.row.key)
-        }
-    }
+    /// Exempts a row from the comparison.
+    mutating func exempt(_ row: OracleRowName) { exempt[row.table, default: []].insert(row.key) }
+
+    var hasWrites: Bool { !rows.isEmpty }
+    /// The number of rows that are compared.
+    var checkedRows: Int { rows.count { exempt[$0.table]?.contains($0.key) != true } }
 
     /// The recorded versions of an actor, in ascending order.
     func versions(of actor: ActorID) -> [UInt64] { actors.firstIndex(of: actor).map { written[$0].keys.sorted() } ?? [] }
@@ -107,20 +110,51 @@ package struct OracleLog {
         return outcome(of: names, from: byRow)
     }
 
-    /// Like `outcome(known:)`, for only the rows that some versions wrote.
-    func outcome(ofRowsWrittenBy versions: VersionSets, in ledger: VersionLedger) -> Outcome {
+    /// Like `outcome(known:)`, for only some rows.
+    func outcome(of names: [OracleRowName], in ledger: VersionLedger) -> Outcome {
         var byRow: [OracleRowName: [OracleEvent]] = [:]
-        var names: [OracleRowName] = []
-        for (writer, actor) in actors.enumerated() {
-            for version in (versions[actor] ?? IntervalSet()).ranges.joined() {
-                for name in (written[writer][version] ?? []).map(\.row) where byRow[name] == nil {
-                    names.append(name)
-                    let known = (writes[name] ?? []).filter { ledger.isComplete(actors[$0.writer], $0.version) }
-                    byRow[name] = known.flatMap { (written[$0.writer][$0.version] ?? []).filter { $0.row == name } }
-                }
-            }
-        }
+        for name in names { byRow[name] = events(of: name) { ledger.isComplete(actors[$0], $1) } }
         return outcome(of: names, from: byRow)
+    }
+
+    /// The rows that some versions wrote.
+    func rows(writtenBy versions: VersionSets) -> [OracleRowName] {
+        var seen: Set<OracleRowName> = []
+        return actors.enumerated().flatMap { writer, actor in
+            let ranges = (versions[actor] ?? IntervalSet()).ranges
+            return ranges.joined().flatMap { written[writer][$0] ?? [] }.map(\.row).filter { seen.insert($0).inserted }
+        }
+    }
+
+    /// The versions that wrote a row, in the order of their commits.
+    func writes(of name: OracleRowName) -> [ActorVersion] { (writes[name] ?? []).map { ActorVersion(actors[$0.writer], $0.version) } }
+
+    private func events(of name: OracleRowName, where isKnown: (_ writer: Int, _ version: UInt64) -> Bool) -> [OracleEvent] {
+        (writes[name] ?? []).filter(isKnown).flatMap { (written[$0.writer][$0.version] ?? []).filter { $0.row == name } }
+    }
+
+    /// An insert that an update has overtaken.
+    struct MissingInsert {
+        let version: ActorVersion
+        let table: String
+        /// The columns that no applied version has written, with all values that clients wrote to them.
+        let cells: [(column: String, values: [Value])]
+    }
+
+    /// Nil unless a host with this ledger has the row, and lacks columns that its insert wrote.
+    func missingInsert(of name: OracleRowName, in ledger: VersionLedger) -> MissingInsert? {
+        func isApplied(_ writer: Int, _ version: UInt64) -> Bool { ledger.isComplete(actors[writer], version) }
+        guard writes[name]?.allSatisfy(isApplied) == false else { return nil }
+        let (all, applied) = (events(of: name) { _, _ in true }, events(of: name, where: isApplied))
+        guard let length = applied.map(\.length).max(), length % 2 == 1, let insert = all.first(where: { $0.length == length }) else {
+            return nil
+        }
+        let present = applied.filter { $0.length == length }.flatMap(\.cells).map(\.column)
+        let cells = insert.cells.map(\.column).filter { !present.contains($0) }.map { column in
+            (tables[name.table].columns[column], all.flatMap(\.cells).filter { $0.column == column }.map(\.value))
+        }
+        let version = ActorVersion(actors[insert.writer], insert.version)
+        return cells.isEmpty ? nil : MissingInsert(version: version, table: tables[name.table].name, cells: cells)
     }
 
     private func outcome(of names: [OracleRowName], from byRow: [OracleRowName: [OracleEvent]]) -> Outcome {

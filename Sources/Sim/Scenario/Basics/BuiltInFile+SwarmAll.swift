@@ -17,6 +17,7 @@ extension BuiltInFile {
 
         [node]
         defaults = "agent"
+        checks.accept_known_faults = true
 
         [[workload]]
         kind = "upsert"

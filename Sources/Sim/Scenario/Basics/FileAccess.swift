@@ -61,6 +61,11 @@ package enum FileAccess {
         guard fclose(file) == 0, count == bytes.count else { throw Failure(reason: lastError) }
     }
 
+    /// Replaces a file atomically.
+    package static func move(_ path: String, to destination: String) throws(Failure) {
+        guard rename(path, destination) == 0 else { throw Failure(reason: lastError) }
+    }
+
     package static func isDirectory(_ path: String) -> Bool {
         guard let directory = opendir(path) else { return false }
         closedir(directory)

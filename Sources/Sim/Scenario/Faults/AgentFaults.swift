@@ -20,6 +20,11 @@ package struct CommandAction: FaultAction {
     package let seed: UInt64
 }
 
+/// Keeps the processes of some hosts from opening their listeners.
+package struct ListenerFailureAction: FaultAction {
+    package let nodes: [Int]
+}
+
 extension FaultKind {
     package static let randomDrop = "random-drop"
 
@@ -37,6 +42,7 @@ extension FaultKind {
             },
             put,
             absence,
+            startLoop,
         ] + services + containers + trust
 
     private static func command(
@@ -57,6 +63,24 @@ extension FaultKind {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
             return planning.whole(CommandAction(command: .keyPut(parts[0], value: parts.dropFirst().joined()), nodes: nodes, seed: 0))
         }
+    }
+
+    private static let startLoop = FaultKind(
+        "start-loop", "the agent stops, and each new one joins, fails to open its listeners, leaves, and is restarted two seconds later",
+        keys: [.select], notLive: "a live run does not occupy an agent's ports"
+    ) { planning in
+        let nodes = planning.nodes()
+        var actions = planning.whole(ListenerFailureAction(nodes: nodes))
+        var leave = planning.start
+        while leave < planning.last, actions.count < FaultPlan.occurrencesMaximum {
+            let exit = leave + .milliseconds(700)
+            actions.append(TimedAction(start: leave, end: leave, action: LeaveAction(nodes: nodes)))
+            actions.append(TimedAction(start: exit, end: exit + .seconds(2), action: CrashAction(nodes: nodes)))
+            leave = exit + .milliseconds(2_300)
+        }
+        // The last process of the loop may have passed the point at which it opens its listeners.
+        guard let end = planning.end, end > leave - .milliseconds(300) else { return actions }
+        return actions + [TimedAction(start: end, end: end, action: CrashAction(nodes: nodes))]
     }
 
     private static let absence = FaultKind(
@@ -100,7 +124,16 @@ package enum Retention: String, CaseIterable, Sendable {
 }
 
 extension Scenario {
-    package func hasAbsence(beyond retention: Retention) -> Bool {
-        faults.contains { $0.kind == "absence" && $0.values["beyond"] == .word(retention.rawValue) }
+    package func hasAbsence(beyond retention: Retention) -> Bool { faults.contains { $0.isAbsence(beyond: retention) } }
+}
+
+extension FaultPlan {
+    /// The nodes that are away for longer than a retention, and when they return.
+    package func absences(beyond retention: Retention) -> [(nodes: [Int], end: Instant)] {
+        occurrences.filter { scenario.faults[$0.fault].isAbsence(beyond: retention) }.map { ($0.whole.nodes ?? [], $0.end ?? $0.start) }
     }
+}
+
+extension Fault {
+    fileprivate func isAbsence(beyond retention: Retention) -> Bool { kind == "absence" && values["beyond"] == .word(retention.rawValue) }
 }

@@ -63,6 +63,8 @@ package struct DiskAction: FaultAction {
     package var mark: UInt64 = 0
     /// If true, a disk that holds the only copy of some data is left unchanged.
     package var losesNothing = false
+    /// A restored database gets a new actor ID.
+    package var renewsActor = false
 
     package var isClone: Bool { if case .clone = fault { true } else { false } }
 }
@@ -195,13 +197,21 @@ extension FaultKind {
             "disk-rollback", "the machine restarts with all of its files rolled back, as by a disk snapshot",
             keys: [.select, FaultKey("age", .duration, .duration(.seconds(5)), "the age of the snapshot"), .loses], engines: [.sim, .live]
         ) { restoration(.old, &$0) },
+        FaultKind(
+            "restore", "like `restore-backup`, but the database gets a new actor ID, as `patina restore` does by default",
+            keys: [.select, FaultKey("age", .duration, .duration(.seconds(5)), "the age of the backup"), .loses],
+            notLive: "a live run restores only with `restore-backup`"
+        ) { restoration(.kept, renewsActor: true, &$0) },
     ]
 
-    private static func restoration(_ reservation: DiskFault.Reservation, _ planning: inout FaultPlanning) -> [TimedAction] {
+    private static func restoration(
+        _ reservation: DiskFault.Reservation, renewsActor: Bool = false, _ planning: inout FaultPlanning
+    ) -> [TimedAction] {
         let (nodes, mark) = (planning.nodes(), planning.random.next())
         let copied = max(.zero, planning.start - planning.duration("age"))
         let restore = DiskAction(
-            fault: .restoreBackup(reservation), nodes: nodes, mark: mark, losesNothing: planning.word("loses") == "nothing")
+            fault: .restoreBackup(reservation), nodes: nodes, mark: mark, losesNothing: planning.word("loses") == "nothing",
+            renewsActor: renewsActor)
         return [
             TimedAction(start: copied, end: copied, action: BackupAction(nodes: nodes, mark: mark)),
             TimedAction(start: planning.start, end: planning.end, action: restore),

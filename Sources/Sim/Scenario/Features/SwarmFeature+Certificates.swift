@@ -8,18 +8,18 @@ extension SwarmFeature {
         recordKinds: ["ca", "admission", "revocation", "rotation-proof", "join-token", "join-token-revocation", "join-token-use"],
         metrics: ["host.renewals", "host.rotations", "host.joins", "host.refused_joins", "host.kept_revocations", "host.rejoined"],
         exclusions: excluding("its checks or retentions assume that running hosts reach each other and agree on the time", timeBound)
-            + excluding("this feature draws such faults itself, and spares a signer", ["removals", "rollbacks", "isolation"])
+            + excluding(
+                "this feature draws such faults itself, and spares a signer",
+                ["removals", "retirements", "ephemeral-hosts", "rollbacks", "isolation"])
             + excluding("its hosts' certificates are not modelled", ["upgrades", "reused-addresses", "clones"])
             + excluding(
                 "it is expensive, and independent of certificates", ["long-handovers", "large-writes", "conflicts", "subscriptions"]),
-        rarity: 8
+        rarity: 8, needsShortFaults: true
     ) { draw in
         draw.set("node.ca.lifetime", among: "10s", "16s")
         draw.set("node.swim.forget_down_after", among: "6s", "6s", "48h")
         // A disk is replaced only if other hosts have durably recorded its versions.
         draw.set("node.disk.maintenance_interval", "2s")
-        // A host that has forgotten a dead member believes the returning host, which still lists it.
-        draw.lift(.always(.noResurrection))
         draw.settle(within: Scenario.rejoinTime)
         draw.fault("add-signer", at: .seconds(3), [("select", draw.lastNode), FeatureDraw.onFirst])
         draw.fault("create-join-token", at: .seconds(5), [("by", draw.lastNode)])
@@ -62,6 +62,8 @@ extension FeatureDraw {
             if pick(true, true, false) { fault("crash", at: start, [signer, ("for", "2s")]) }
             fault("remove", at: start + .seconds(1), [signer, Self.onFirst])
             join("node:1", at: start + time(2...4))
+            // A member that is down misses the removal.
+            if nodes > 3, pick(true, false) { fault("crash", at: start, [("select", "node:2"), ("for", "4s..8s")]) }
         case 2, 3:
             join(lastNode, at: start, name: "reused")
             (rotator, delay) = (0, time(8...12))

@@ -6,7 +6,7 @@ extension SwarmFeature {
     ) { draw in
         let (names, everywhere) = (("names", #"["app", "job", "queue"]"#), ("select", "*"))
         draw.fault("container", at: .seconds(3), [everywhere, names])
-        draw.repeatedly("container", every: "2s", names, ("as", "random"), ("to", draw.hasCalmPeriod ? "heal" : "heal + 25s"))
+        draw.repeatedly("container", every: .seconds(2), names, ("as", "random"), ("to", draw.hasCalmPeriod ? "heal" : "heal + 25s"))
         draw.sometimes("engine-failure", ("as", "restart"))
         draw.sometimes("engine-failure", ("as", "lost-events"), everywhere, ("for", "heal"))
         draw.sometimes("engine-failure", ("for", draw.pick("3s", "heal")))

@@ -1,5 +1,4 @@
 import PatinaProtocol
-import PatinaTOML
 
 /// The features of the store and of the controllers. Their retentions and thresholds are so small that the rare paths run in every seed.
 extension SwarmFeature {
@@ -49,16 +48,14 @@ extension SwarmFeature {
         SwarmFeature(name: "audits", faultKinds: ["foreign-write"], metrics: ["audit.mended"]) { draw in
             draw.set("node.sync.audit_interval", "6s")
             // Two hosts cannot outvote each other.
-            guard draw.pick(true, false), draw.nodes > 3 || !draw.has("removals") else { return }
+            guard draw.pick(true, false), draw.survivors > 2 else { return }
             // A node that has collected tombstones cannot tell whether a row should exist.
             let damage = draw.has("tombstones") ? "change" : draw.pick("change", "delete")
             draw.fault("foreign-write", [("select", "node:0"), ("does", damage), ("at", "heal + 45s")])
             // A pass of the audit takes a sync session for each table, and DDL creates many.
             draw.drain(for: .seconds(draw.has("shared-schema") || draw.has("dropped-tables") ? 300 : 180))
-            // Until an audit has repaired them, the rows do not match their bookkeeping.
-            draw.lift(.always(.bookkeepingMatchesRows), .always(.eventsMatchQuery))
         },
-        SwarmFeature(name: "tombstones", metrics: ["host.collectors"]) { draw in
+        SwarmFeature(name: "tombstones", metrics: ["host.collectors"], needsShortFaults: true) { draw in
             draw.set("node.disk.tombstone_retention", FeatureDraw.tombstoneRetention)
             draw.set("node.disk.maintenance_interval", "4s")
             draw.workload("delete", ("every", "500ms"), ("keys", #"{ dist = "uniform", n = 60 }"#))
@@ -67,13 +64,12 @@ extension SwarmFeature {
             let time = draw.moment()
             draw.fault("table-pause", at: time, [("select", "node:0-1")])
             // If refused versions are lost with a removed host, the resumption, the refusals and the withheld versions time out in turn.
-            if draw.has("removals") { draw.settle(within: .seconds(150)) }
+            if draw.survivors < draw.nodes { draw.settle(within: .seconds(150)) }
             // A host catches up on what was written before and during the pause.
             if draw.pick(true, false) { draw.fault("crash", at: time - .seconds(2), [("for", "3s")]) }
         },
         SwarmFeature(name: "schema-files", faultKinds: ["schema-change"]) { draw in
-            let files = [Scenario.builtInSchema, "CREATE TABLE tags (id INTEGER NOT NULL PRIMARY KEY, tag TEXT);"]
-            let sql = ("sql", "[\(files.map(TOMLText.quote).joined(separator: ", "))]")
+            let sql = ("sql", FeatureDraw.list(draw.files + [FeatureDraw.tagsTable]))
             let time = draw.moment()
             draw.add("fault", [("id", "tags"), ("kind", "schema-change"), ("select", "1 random"), ("at", Quantity.print(time)), sql])
             draw.fault("schema-change", at: time + .seconds(4), [("select", "*"), sql])
@@ -86,7 +82,7 @@ extension SwarmFeature {
     private static let services = SwarmFeature(
         name: "services", faultKinds: ["register", "deregister", "drain", "backend-failure", "random-service", "put"],
         bits: ["checkEvidence"],
-        metrics: ["host.live_instances", "host.dead_instances", "host.bridged_restarts", "host.watched_changes"]
+        metrics: ["host.live_instances", "host.dead_instances", "host.bridged_restarts", "host.watched_changes"], fewestNodes: 2
     ) { draw in
         draw.set("node.availability.last_known_time", among: "20s", "300s")
         let (web, database) = (("services", #"["web"]"#), ("services", #"["db"]"#))
@@ -96,7 +92,7 @@ extension SwarmFeature {
         draw.sometimes("put", ("pairs", #"["web/port=80"]"#))
         // The bounds apply only some time after a fault, so deployments go on after the last one.
         let end = ("to", draw.hasCalmPeriod ? "heal" : "heal + 25s")
-        draw.repeatedly("random-service", every: "1s", ("services", #"["web", "api", "cache"]"#), end)
+        draw.repeatedly("random-service", every: .seconds(1), ("services", #"["web", "api", "cache"]"#), end)
         guard draw.hasCalmPeriod else { return }
         if draw.pick(true, false) { return draw.fault("restart", at: .seconds(64), [("select", "node:1")]) }
         let node = ("select", "node:\(draw.random.below(draw.nodes))")
@@ -114,8 +110,8 @@ extension SwarmFeature {
                 "host.refused_ddl", "host.migration_leases", "host.migration_retries", "host.unseen_writes", "host.reverted_columns",
             ], exclusions: oneKindOfSchema
         ) { draw in
-            draw.repeatedly("random-ddl", every: "2s")
-            draw.repeatedly("random-migration", every: "2s", ("select", "2 random"))
+            draw.repeatedly("random-ddl", every: .seconds(2))
+            draw.repeatedly("random-migration", every: .seconds(2), ("select", "2 random"))
             // A version without the cells of a dropped column waits 30 seconds for a peer that has them.
             draw.settle(within: .seconds(70))
             draw.fault("ddl", [("sql", #"["CREATE INDEX IF NOT EXISTS items_name ON items (name)"]"#)])
@@ -126,41 +122,35 @@ extension SwarmFeature {
         ) { draw in
             draw.set("node.db.drop_retention", "8s")
             draw.set("node.disk.maintenance_interval", "4s")
-            draw.repeatedly("random-drop", every: "1s")
+            draw.repeatedly("random-drop", every: .seconds(1))
         },
         SwarmFeature(name: "keys", faultKinds: ["random-kv"], bits: ["builtInTables"], metrics: ["host.key_purges"]) { draw in
             draw.set("node.db.key_retention", "16s")
-            draw.repeatedly("random-kv", every: "500ms")
+            draw.repeatedly("random-kv", every: .milliseconds(500))
         },
         SwarmFeature(
             name: "identities", faultKinds: ["random-serial"], recordKinds: ["identity_ranges"],
             metrics: ["host.identities", "host.retired_ranges"]
         ) { draw in
-            draw.repeatedly("random-serial", every: "300ms", ("bits", draw.pick("16", "32", "64")))
+            draw.repeatedly("random-serial", every: .milliseconds(300), ("bits", draw.pick("16", "32", "64")))
         },
         SwarmFeature(name: "tokens", faultKinds: ["random-token"], recordKinds: ["token"], metrics: ["host.revoked_tokens"]) { draw in
-            draw.repeatedly("random-token", every: "700ms")
+            draw.repeatedly("random-token", every: .milliseconds(700))
         },
         services,
         SwarmFeature(name: "isolation", metrics: ["host.isolations"]) { draw in
             draw.fault("partition-one", at: .seconds(4 + draw.random.below(3)), [("for", "12s")])
         },
-        SwarmFeature(name: "long-absences", faultKinds: ["absence"], metrics: ["host.reported_losses"]) { draw in
+        SwarmFeature(name: "long-absences", faultKinds: ["absence"], metrics: ["host.reported_losses"], needsShortFaults: true) { draw in
             var beyond = draw.pick(draw.has("keys") ? "keys" : "members", draw.has("dropped-tables") ? "tables" : "members")
-            if beyond == "members" {
-                draw.set("node.swim.forget_down_after", "15s")
-                // A host that has forgotten a dead member believes the returning host, which still lists it.
-                draw.lift(.always(.noResurrection))
-            }
+            if beyond == "members" { draw.set("node.swim.forget_down_after", "15s") }
             if draw.has("tombstones") {
                 beyond = "tombstones"
                 // Refused versions are retried with backoff, and only then can an audit find the differences.
                 draw.drain(for: .seconds(100))
                 // Nothing else finds a deletion that a running host has missed.
                 if !draw.has("audits") { draw.set("node.sync.audit_interval", "6s") }
-                // The manual allows some rows to differ then, if a status says so. The oracle still checks all others on every host.
-                draw.set("node.checks.expired_deletions", "false")
-                draw.lift(.eventually(.converged, after: .init(.heal), within: .zero))
+                draw.mayDiffer = true
             }
             let keys = [("beyond", beyond), ("by", draw.pick("4s", "15s")), ("as", draw.pick("partition", "partition", "crash", "pause"))]
             draw.fault("absence", at: .seconds(4 + draw.random.below(7)), keys)

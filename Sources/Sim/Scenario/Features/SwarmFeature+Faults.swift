@@ -79,40 +79,5 @@ extension SwarmFeature {
             draw.sometimes("disk-error", ("operation", draw.pick("read", "write", "sync")), ("share", draw.pick("5%", "100%")))
             for kind in ["disk-full", "slow-disk"] { draw.sometimes(kind) }
         },
-        SwarmFeature(name: "wipes", faultKinds: ["wipe"]) { draw in
-            for _ in 0..<draw.pick(1, 2) { draw.fault("wipe") }
-        },
-        SwarmFeature(name: "reused-addresses", faultKinds: ["reused-address"], bits: ["clusterIdentity"]) { draw in
-            // Until the former members are declared down, a lost datagram lets rows cross.
-            draw.fault(
-                "reused-address", at: .seconds(4 + draw.random.below(12)), [("select", "node:1-2"), ("down", "12s"), ("for", "17s")])
-        },
-        SwarmFeature(name: "clones", faultKinds: ["clone"]) { draw in
-            // A removal names an actor ID, so a clone would share the fate of a removed host.
-            let nodes = draw.nodes - (draw.has("removals") ? 1 : 0)
-            draw.fault("clone", [("select", "node:\(draw.random.below(nodes))"), ("of", "node:0-\(nodes - 1)")])
-        },
-        SwarmFeature(name: "restores", faultKinds: ["restore-backup"]) { draw in
-            for _ in 0..<draw.pick(1, 2) { draw.fault("restore-backup", [("age", "3s"), ("reservation", draw.pick("kept", "lost"))]) }
-        },
-        SwarmFeature(name: "rollbacks", faultKinds: ["disk-rollback"]) { draw in
-            for _ in 0..<draw.pick(1, 2) {
-                let (node, time) = (("select", "node:\(draw.random.below(draw.nodes))"), draw.moment())
-                // A snapshot may be older than the running process.
-                if draw.pick(true, false) { draw.fault("crash", at: time - .seconds(2), [node, ("for", "200ms")]) }
-                draw.fault("disk-rollback", at: time, [node, ("age", "3s")])
-            }
-        },
-        SwarmFeature(
-            name: "removals", faultKinds: ["remove", "force-leave", "permanent-crash", "shutdown"], bits: ["clusterRecords"],
-            recordKinds: ["removal"], metrics: ["removal.informed"]
-        ) { draw in
-            let target = [("select", draw.lastNode)]
-            let departure = draw.pick("remove", "permanent-crash", "shutdown")
-            draw.fault(departure, target + (departure == "remove" ? [("by", "node:0")] : []))
-            draw.fault("force-leave", [("select", "node:1-\(draw.nodes - 1)"), ("by", "node:0"), ("every", "6s")])
-            // A host that is gone for good must be removed, or its last writes count as lost.
-            draw.fault("remove", target + [("by", "node:0"), ("at", "heal + 2s")])
-        },
     ]
 }

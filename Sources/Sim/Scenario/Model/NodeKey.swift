@@ -60,7 +60,8 @@ struct NodeKey: Sendable {
         duration("availability.restart_time", \.availability.restartTime),
         duration("availability.write_delay", \.availability.writeDelay),
         duration("checks.recovery", \.recoveryTime),
-        flag("checks.expired_deletions", \.checksExpiredDeletions),
+        flag("checks.accept_limits", \.acceptsLimits),
+        flag("checks.accept_known_faults", \.acceptsKnownFaults),
         NodeKey(name: lifetimeKey, example: "whole seconds from 10s to 1000h, like \"20s\", or \"none\"") { value, settings in
             guard case .string(let text) = value else { return false }
             let time = Quantity.duration(text)?.components

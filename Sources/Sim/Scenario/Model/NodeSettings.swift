@@ -16,8 +16,10 @@ public struct NodeSettings: Hashable, Sendable {
     package var keyRetention = KeyValueTable.retention
     /// How long after `heal` the host must have recovered. Zero turns that check off.
     package var recoveryTime = Duration.zero
-    /// If false, the checks of rows leave out those that may differ after an absence beyond the retention of tombstones.
-    package var checksExpiredDeletions = true
+    /// The checks of rows leave out those that a fault may destroy or damage within the documented limits.
+    package var acceptsLimits = false
+    /// A `KnownFault` is reported, and does not fail the run.
+    package var acceptsKnownFaults = false
     /// The lifetime of the hosts' certificates; nil if the cluster has no CA.
     package var certificateSeconds: Int?
 

@@ -4,7 +4,7 @@ extension Scenario {
     /// This scenario with the settings, workloads and faults of a seed's features.
     package func withFeatures(seed: UInt64) throws(ScenarioError) -> Scenario {
         let (features, root) = (features(seed: seed), Random(seed: seed).fork("features"))
-        var draw = FeatureDraw(enabled: features.map(\.name), random: root.fork("cluster"))
+        var draw = FeatureDraw(features, isSparse: Self.isSparse(seed: seed), random: root.fork("cluster"))
         for feature in features {
             draw.random = root.fork("draws \(feature.name)")
             feature.draw(&draw)
@@ -14,12 +14,7 @@ extension Scenario {
         base.swarm = SwarmSettings()
         base.about = "Seed \(seed) of \(name), with the features: \(features.isEmpty ? "none" : draw.enabled.joined(separator: ", "))."
         var scenario = try Scenario.parse(base.canonical + draw.sections, file: file, overrides: draw.overrides)
-        scenario.checks.removeAll { check in
-            if case .eventually(let goal, _, _) = check {
-                return draw.liftedChecks.contains { if case .eventually(goal, _, _) = $0 { true } else { false } }
-            }
-            return draw.liftedChecks.contains(check)
-        }
+        scenario.checks.removeAll { if case .eventually(.converged, _, _) = $0 { draw.mayDiffer } else { false } }
         for case (let index, .eventually(let goal, let after, let within)) in scenario.checks.enumerated() {
             scenario.checks[index] = .eventually(goal, after: after, within: max(within, draw.settling ?? .zero))
         }

@@ -14,12 +14,14 @@ package enum SharedSchemaAudit {
     private struct Problem: Error { let text: String }
 
     /// Describes the first problem; nil if there is none.
-    package static func problem(in stores: [(name: String, store: Store)], marked: [MarkedRow]) -> String? {
+    ///
+    /// - Parameter differing: the tables whose rows may differ between the stores.
+    package static func problem(in stores: [(name: String, store: Store)], marked: [MarkedRow], differing: [String] = []) -> String? {
         var first: (name: String, view: View)?
         for (name, store) in stores {
             do {
                 let view = try view(of: store, marked: marked)
-                if let first, let difference = difference(view, from: first.view) {
+                if let first, let difference = difference(view, from: first.view, except: differing) {
                     return "\(name) and \(first.name) differ in \(difference)"
                 }
                 first = first ?? (name, view)
@@ -58,7 +60,7 @@ package enum SharedSchemaAudit {
         return view
     }
 
-    private static func difference(_ view: View, from other: View) -> String? {
+    private static func difference(_ view: View, from other: View, except differing: [String]) -> String? {
         func statements(_ schema: DeclaredSchema) -> [String] { schema.tables.flatMap { $0.createStatements(in: schema) } }
         func only(_ own: [String], _ others: [String]) -> String {
             let known = Set(others)
@@ -70,7 +72,8 @@ package enum SharedSchemaAudit {
             let (own, others) = (statements(view.schema), statements(other.schema))
             return "their schemas: \(only(own, others)) and \(only(others, own))"
         }
-        for (table, (own, others)) in zip(view.schema.tables, zip(view.rows, other.rows)) where own != others {
+        for (table, (own, others)) in zip(view.schema.tables, zip(view.rows, other.rows))
+        where own != others && !differing.contains(table.name) {
             let columns = table.nameList(table.columns.map(\.id))
             return "the rows of table '\(table.name)' (\(columns)): \(only(own, others)) and \(only(others, own))"
         }

@@ -1,0 +1,23 @@
+/// A fault of Patina that the checks find, and that is not fixed yet. It fails a run unless `checks.accept_known_faults` is set.
+///
+/// Each case is recognised where its check fails, by a condition that is as narrow as possible. Delete it with its fix.
+package enum KnownFault: String, CaseIterable, Sendable {
+    case catalogWithheld = "catalog-withheld"
+    case catalogBehindBacklog = "catalog-behind-backlog"
+    case startLoopRenewsDoubt = "start-loop-renews-doubt"
+    case indirectHostUnknown = "indirect-host-unknown"
+    case unreachablePeerAwaited = "unreachable-peer-awaited"
+    case isolationNoticedLate = "isolation-noticed-late"
+    case silentCatchUp = "silent-catch-up"
+    case readyByOldDigest = "ready-by-old-digest"
+    case rowBeforeInsert = "row-before-insert"
+    case writeAfterRollback = "write-after-rollback"
+    case keysAfterRollback = "keys-after-rollback"
+    case keysOfClones = "keys-of-clones"
+    case handoverToLeavingHost = "handover-to-leaving-host"
+    case removedHostWrites = "removed-host-writes"
+    case resumptionMissed = "resumption-missed"
+    case auditBlocked = "audit-blocked"
+    case isolationOutlastsLoss = "isolation-outlasts-loss"
+    case restoredCloneDiffers = "restored-clone-differs"
+}

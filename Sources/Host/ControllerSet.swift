@@ -3,7 +3,7 @@ import PatinaStore
 
 /// The controllers of one host, with their timers and jobs. It is their context.
 package final class ControllerSet: ControllerContext {
-    package let availability: AvailabilityController
+    let availability: AvailabilityController
     package let register: RegisterController
     package let schema: SchemaController
     package let health: HealthController
@@ -36,14 +36,14 @@ package final class ControllerSet: ControllerContext {
         dropPurge = DropPurgeController(register)
         health = HealthController(settings.health)
         var controllers: [any Controller] = [
-            register, schema, dropPurge, availability, table, NodeStateController(), TombstoneController(),
-            WriteDelayController(database, known: known), health,
+            availability, register, schema, dropPurge, table, NodeStateController(), TombstoneController(), health,
         ]
         denials = environment.denials.map { DenialController($0, chain: environment.certificateKeys) }
-        // It comes first, because the others ask whether this host was removed.
+        // Only this one precedes the view, which depends on whether this host was removed.
         if let denials { controllers.insert(denials, at: 0) }
         if settings.store.builtInTables.contains(BuiltInTable.keyValues.file) {
-            controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge")))
+            let hadSynced = database.memory?.mark == .cluster(configuration.cluster)
+            controllers.append(KeyPurgeController(random: Random(seed: configuration.seed).fork("key purge"), hadSynced: hadSynced))
         }
         if settings.store.sharedSchema.isEnabled { controllers.append(MigrationController()) }
         if let standings = availability.standings { controllers.append(standings) }
@@ -61,7 +61,10 @@ package final class ControllerSet: ControllerContext {
 
     func handle(_ input: ControllerInput, now: Instant) {
         self.now = now
-        if hasStarted { announce(input) }
+        guard hasStarted else { return }
+        // The view depends on it.
+        if case .schemaChanged(let summary) = input { schema.summary = summary }
+        announce(input)
     }
 
     /// Follows an input of the node, and the effects that it had.
@@ -125,7 +128,9 @@ package final class ControllerSet: ControllerContext {
     /// An authenticated peer has accepted this host's certificate, or has refused it as revoked.
     package func peerAnswered(_ member: ActorID? = nil, from address: Address, key: PublicKeyID, isRefusal: Bool, now: Instant) {
         self.now = now
-        if hasStarted { denials?.peerAnswered(member, from: address, key: key, isRefusal: isRefusal, in: self) }
+        guard hasStarted else { return }
+        denials?.peerAnswered(member, from: address, key: key, isRefusal: isRefusal, in: self)
+        if isRefusal { availability.handle(.review, in: self) }
     }
 
     // MARK: Actions
@@ -157,9 +162,10 @@ package final class ControllerSet: ControllerContext {
     package var wall: Int64 { host.settings.store.wallClock() / 1_000_000 }
     package var settings: HostSettings { host.settings }
     package var node: Node { host.node }
-    package var readiness: ReadinessTracker { availability.readiness }
+    package var view: HostView { availability.view }
     package var expectsOthers: Bool { availability.expectsOthers }
     package var awaitsSchema: Bool { schema.delaysReadiness }
+    package var isSchemaShared: Bool { schema.summary?.isShared == true }
     package var knownHosts: KnownHosts { register.history.known }
 
     package func records(of kind: ClusterRecord.Kind) -> [ClusterRecord] { host.records.filter { $0.kind == kind } }
@@ -167,14 +173,17 @@ package final class ControllerSet: ControllerContext {
     /// The health problems of all controllers.
     package var symptoms: [Symptom] { all.flatMap { $0.controller.symptoms(in: self) } }
 
+    /// What keeps this host from reaching members that are running.
+    package var obstacles: [String] { availability.symptoms(in: self).map(\.text) }
+
     /// Fills in the parts of this host's health report that other hosts' controllers read.
     package func describe(in health: inout NodeHealth) {
-        (health.hasCaughtUp, health.schema) = (readiness.hasReceivedAll, schema.summary?.health)
+        (health.hasCaughtUp, health.schema) = (view.isComplete, schema.summary?.health)
         health.checks = availability.standings?.evidence
         health.schema?.lacksMajority = settings.store.sharedSchema.isEnabled && dropPurge.lacksMajority
     }
 
-    package var removalProblem: String? {
+    package var ownRemoval: String? {
         let cause: String
         var repair = ""
         if let removal = host.node.ownRemoval ?? denials?.reports.notice {
@@ -187,17 +196,17 @@ package final class ControllerSet: ControllerContext {
         } else {
             return nil
         }
-        return "\(cause). It receives no data, and its writes reach no other host. \(repair)To join again as a new host, stop the agent, "
+        return "\(cause). It accepts no writes, and none of its rows reach another host. \(repair)To join again as a new host, stop the agent, "
             + "move its database, configuration and keys away, and run `patina init join` with a new token"
     }
 
     package func hostStates() -> [HostReport] { hostStates(now: now) }
 
-    /// The members with their states, from which every `HostVerdict` follows. A host that was removed has only itself.
+    /// The members with their states, from which every `HostFate` follows. A host that was removed has only itself.
     package func hostStates(now: Instant) -> [HostReport] {
-        let hosts = register.history.states(of: host.node, remembered: availability.roster.rememberedRows, now: now)
+        let hosts = register.history.states(of: host.node, remembered: availability.members.roster.rememberedRows, now: now)
         // Hosts that are refused but still have each other may be the healthy side. They need the list to remove the refusing member.
         let isDisputed = host.node.ownRemoval == nil && denials?.reports.notice == nil && !isAlone
-        return removalProblem == nil || isDisputed ? hosts : hosts.filter { $0.member.member.record.actor == host.node.configuration.actor }
+        return view.removal == nil || isDisputed ? hosts : hosts.filter { $0.member.member.record.actor == host.node.configuration.actor }
     }
 }

@@ -67,8 +67,8 @@ import Testing
         add([""], of: "web")
         let responder = try responder()
         for isCurrent in [true, false, true] {
-            var availability = Availability()
-            availability.isCopyCurrent = isCurrent
+            var availability = HostView()
+            availability.mayAnswerEmpty = isCurrent
             catalogue.availability.publish(availability)
             let names = ["web.service", "tag.web.service", "new.service", "new.node"]
             let codes = try names.map { try ask(responder, MessageTests.query("\($0).consul", .a))[3] & 0x0F }

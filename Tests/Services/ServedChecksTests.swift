@@ -76,8 +76,8 @@ import Testing
         fill(.failed)
         func count(_ name: String) -> Int? { catalogue.instances(of: catalogue.service(name), upTo: .warning) { _ in true }?.count }
         #expect(["web", "db", "none"].map(count) == [2, 1, 0])
-        var availability = Availability()
-        availability.isCopyCurrent = false
+        var availability = HostView()
+        availability.mayAnswerEmpty = false
         catalogue.availability.publish(availability)
         #expect(["web", "db", "none"].map(count) == [2, nil, nil])
     }

@@ -41,14 +41,19 @@ extension MemberFeatures {
 /// A client that has presented a valid named token.
 package struct TokenBearer: Sendable {
     package typealias Watch = @Sendable (@escaping @Sendable () -> Void) -> @Sendable () -> Void
+    package typealias Delay = @Sendable (@escaping @Sendable () -> Void) -> Bool
 
     package let rights: Rights
     /// Registers a callback for when the token expires, is revoked or loses a right. If that has already happened, the callback runs at
     /// once. Returns a function that unregisters it.
     package let watch: Watch
+    /// Returns true if the request must wait, because the host has just started and may have missed the token's revocation. The callback
+    /// then runs later, on any thread, and must authenticate the request again.
+    package let delay: Delay
 
-    package init(_ rights: Rights, watch: @escaping Watch) {
+    package init(_ rights: Rights, delay: @escaping Delay = { _ in false }, watch: @escaping Watch) {
         self.rights = rights
+        self.delay = delay
         self.watch = watch
     }
 }

@@ -66,10 +66,23 @@ package protocol SQLAccess: Sendable {
 
     /// Returns access that records its transactions as children of `span`.
     func traced(under span: ActiveSpan) -> Self
+
+    /// Returns access whose transactions are of this kind.
+    func writing(_ kind: WriteKind) -> Self
+}
+
+/// What a transaction writes. It decides whether the transaction waits at the host's start, and whether a removed host accepts it.
+package enum WriteKind: Sendable {
+    case application
+    /// The built-in table of keys and values.
+    case keys
+    /// The host's own rows in the service tables.
+    case services
 }
 
 extension SQLAccess {
     package func traced(under span: ActiveSpan) -> Self { self }
+    package func writing(_ kind: WriteKind) -> Self { self }
 }
 
 /// The rows of a query, which the consumer pulls in batches. The query is suspended between batches.

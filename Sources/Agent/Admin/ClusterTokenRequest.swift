@@ -94,7 +94,7 @@ final class ClusterTokenEditor: Sendable {
             }
             if node.wasRemoved { return [.hostWasRemoved] }
             // A rotation ends only the secrets that this host knows, and it may have missed one while it was down.
-            for _ in 0..<Self.catchUpChecks where !(node.availability.hasSynced && node.availability.current.isCurrent) {
+            for _ in 0..<Self.catchUpChecks where !(node.availability.mayAnswer && node.availability.current.mayRepair) {
                 try? await Task.sleep(for: Self.catchUpInterval)
             }
             let task = last.withLock { last in
@@ -115,12 +115,12 @@ final class ClusterTokenEditor: Sendable {
         } catch let error as StoreError {
             return [error == .closed ? .shuttingDown : .failure(error.description, code: error.code)]
         } catch {
-            return [.failure("\(error)", code: node.availability.hasSynced ? .badRequest : .unavailable)]
+            return [.failure("\(error)", code: node.availability.mayAnswer ? .badRequest : .unavailable)]
         }
     }
 
     private static func current(at node: any NodeAccess) async throws -> ClusterTokens {
-        guard node.availability.hasSynced else {
+        guard node.availability.mayAnswer else {
             throw TokenError("this host has not synced with its cluster yet, so it does not know the tokens: retry, or use another host")
         }
         return try await ClusterTokens.read(at: node)

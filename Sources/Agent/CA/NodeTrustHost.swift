@@ -10,7 +10,6 @@ import PatinaTrust
 /// What the certificate service needs of a node.
 package protocol EnrollmentNode: NodeAccess {
     var revocations: RevocationList { get }
-    func hasSyncedWithPeers() async -> Bool
     func apply(_ managed: ManagedCredentials) throws(QUICError)
     func serveEnrollment(_ handler: EnrollmentHandler?) async
     func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async
@@ -50,11 +49,10 @@ struct NodeTrustHost: TrustHost, LocalEnvironment {
 
     // MARK: Members
 
-    var availability: Availability { node.availability.current }
+    var availability: HostView { node.availability.current }
     var revocations: RevocationList { node.revocations }
 
     func hasCaughtUp() async -> Bool { await node.hasCaughtUp() }
-    func hasSyncedWithPeers() async -> Bool { await node.hasSyncedWithPeers() }
     func members() async -> [Member] { await node.snapshot(including: .members)?.members ?? [] }
     func register() async -> HostRegister? { await node.snapshot(including: .register)?.register }
     func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async {

@@ -34,7 +34,8 @@ enum IdentityService {
         let path = configuration.database.path + "-identities"
         let saved = Files.exists(path) ? String(decoding: try Files.read(path, limit: fileByteLimit), as: UTF8.self) : nil
         return IdentityAllocator(
-            node: actor, isFounder: configuration.gossip.bootstrap.isEmpty, lineage: past.lineage, salt: past.floor, saved: saved,
+            node: actor, isFounder: configuration.gossip.bootstrap.isEmpty, lineage: past.lineage, isNewActor: past.isNewActor,
+            salt: .random(in: 0 ... .max), saved: saved,
             save: { try Files.replace(path, with: Array($0.utf8), mode: 0o600) }, rangesChanged: rangesChanged)
     }
 }

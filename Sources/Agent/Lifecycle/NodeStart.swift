@@ -57,7 +57,12 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.sync = configuration.gossip.sync
     runtime.healthSettings = configuration.healthSettings
     (runtime.availability, runtime.awaitsPreparation) = (configuration.availability, true)
-    runtime.willStart = { IdentityService.noteStart(of: $0, configuration) }
+    let marker = configuration.database.newIdentityFile
+    if Files.exists(marker) { runtime.imageExit = configuration.gossip.bootstrap.isEmpty ? .founding : .joining }
+    runtime.willStart = { database in
+        try? Files.remove(marker)
+        IdentityService.noteStart(of: database, configuration)
+    }
     runtime.quarantine = Quarantine(
         database: configuration.database.path, templates: configuration.templates.map { ($0.source, $0.destination) }, logger: logger)
     do { runtime.quic.managed = try CertificateStore(configuration)?.credentialsAtStart() ?? ManagedCredentials() } catch {
@@ -87,6 +92,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     if !configuration.api.isGuarded, configuration.api.requireToken == nil {
         runtime.attributes = runtime.attributes.with(features: .openAPI)
     }
+    if configuration.gossip.bootstrap.isEmpty { runtime.attributes = runtime.attributes.with(features: .founder) }
     if configuration.isEphemeral { runtime.attributes = runtime.attributes.markedEphemeral() }
     runtime.membership.forgetDownAfter = configuration.forgetAfter
     runtime.membership.forgetLeftAfter = min(runtime.membership.forgetLeftAfter, configuration.forgetAfter)
@@ -121,6 +127,9 @@ let startRuntime: NodeStarter = { configuration, logger in
 }
 
 extension AgentConfiguration.Database {
+    /// An empty file that `init` leaves beside a database that it has found. See `Store.leaveImage`.
+    var newIdentityFile: String { path + "-new-identity" }
+
     /// Creates the directory for the agent's user and group. This is logged, because an unmounted disk looks the same as a first start.
     fileprivate func makeDirectory(_ logger: Logger) throws(AgentError) {
         guard let directory = Files.parent(of: path), !Files.isDirectory(directory) else { return }

@@ -16,7 +16,7 @@ extension PrometheusMetric {
             "patina_members", by: ["state"],
             "known members, including this node: `alive`, `suspect`, `down`, `left`. Replaced and ephemeral hosts count as `left`"
         ) { facts in
-            let states = HostVerdict.of(facts.status.hosts).map(\.state)
+            let states = facts.status.hosts.map(\.fate.state)
             return Member.State.allCases.map { state in Series(state.label, is: states.count { $0 == state }) }
         },
         PrometheusMetric(

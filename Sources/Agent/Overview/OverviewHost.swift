@@ -2,11 +2,11 @@ import PatinaAccess
 import PatinaJSON
 import PatinaProtocol
 
-/// A member with its health verdict, which the cluster page and the commands share.
+/// A member with its health, which the cluster page and the commands share.
 struct OverviewHost: Sendable {
     /// A host's health, in ascending order of urgency.
     enum Health: String, CaseIterable, Comparable {
-        /// See `HostVerdict.isGone`.
+        /// See `HostFate.isGone`.
         case gone
         case ok, warning, critical
 
@@ -19,11 +19,11 @@ struct OverviewHost: Sendable {
     /// The problems that the host has reported, without "a member is down". Every host reports that one, so it is shown once, at the member
     /// that is down.
     let healthProblems: [HealthProblem]
-    let verdict: HostVerdict
 
+    var fate: HostFate { report.fate }
     var member: Member { report.member.member }
     /// The host has failed to respond, and that deserves a warning. An ephemeral host is expected to disappear.
-    var isSuspect: Bool { verdict == .suspect && !member.attributes.isEphemeral }
+    var isSuspect: Bool { fate == .suspect && !member.attributes.isEphemeral }
     var region: String { member.attributes.region ?? "" }
 
     /// The display name.
@@ -36,9 +36,9 @@ struct OverviewHost: Sendable {
     }
 
     var health: Health {
-        if verdict.isGone { return .gone }
-        if verdict == .down || healthProblems.contains(where: { $0.kind == .cutOff }) { return .critical }
-        return isSuspect || verdict == .unheard || isBehind || !healthProblems.isEmpty ? .warning : .ok
+        if fate.isGone { return .gone }
+        if fate == .down || healthProblems.contains(where: { $0.kind == .cutOff }) { return .critical }
+        return isSuspect || fate == .unheard || isBehind || !healthProblems.isEmpty ? .warning : .ok
     }
 
     /// The members of this cluster, sorted by region and name.
@@ -46,16 +46,15 @@ struct OverviewHost: Sendable {
     /// - Parameter ownProblems: this host's complete problems, because the gossiped report may be truncated.
     static func all(_ reports: [HostReport], ownProblems: [HealthProblem]?) -> [OverviewHost] {
         let reports = reports.filter { $0.member.standing == .remembered || $0.member.standing == .unheard }
-        let verdicts = HostVerdict.of(reports)
-        let isAnyDown = verdicts.contains(.down) || verdicts.contains(.unheard)
-        let hosts = zip(reports, verdicts).map { report, verdict in
+        let isAnyDown = reports.contains { $0.fate == .down || $0.fate == .unheard }
+        let hosts = reports.map { report in
             let all = (report.isSelf ? ownProblems : nil) ?? report.condition?.healthProblems ?? []
             var healthProblems = all.filter { $0.kind != .cutOff || !report.isSelf && !isAnyDown }
             // A node that has just started has obstacles that do not count as a health problem yet.
             if all.contains(where: { $0.kind == .cutOff }) {
                 healthProblems += report.obstacles.map { text in all.first { $0.text == text } ?? HealthProblem(.cutOff, text) }
             }
-            return OverviewHost(report: report, healthProblems: healthProblems, verdict: verdict)
+            return OverviewHost(report: report, healthProblems: healthProblems)
         }
         // Shorter names first, so that host-9 sorts before host-10.
         return hosts.map { (key: ($0.region, $0.label.utf8.count, $0.label, $0.member.record.actor), host: $0) }

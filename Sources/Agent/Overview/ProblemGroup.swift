@@ -47,7 +47,7 @@ struct ProblemGroup: Sendable {
             kind: "down", title: "Down", health: .critical,
             advice: "Check that the machine and the agent are running (`systemctl status patina`), and that UDP reaches its address. "
                 + "It catches up automatically when it returns. If it is gone for good, run `patina cluster remove NAME`." + caution,
-            items: latestFirst(hosts.filter { $0.verdict == .down }))
+            items: latestFirst(hosts.filter { $0.fate == .down }))
         let suspect = ProblemGroup(
             kind: "suspect", title: "Not responding",
             advice: "It is declared down unless it responds within a few seconds. If this happens often, check its load and packet loss.",
@@ -55,7 +55,7 @@ struct ProblemGroup: Sendable {
         let unheard = ProblemGroup(
             kind: "unheard", title: "Not seen since this agent started",
             advice: "This host was a member before the agent restarted. It is declared down unless it responds within 30 seconds.",
-            items: latestFirst(hosts.filter { $0.verdict == .unheard }))
+            items: latestFirst(hosts.filter { $0.fate == .unheard }))
         let others = HealthProblem.Kind.allCases.filter { $0 != .cutOff && $0 != .behind }.map(reported)
         return ([reported(.cutOff), down, behind(present), suspect, unheard] + others).filter { !$0.items.isEmpty }
     }

@@ -17,7 +17,7 @@ struct SchemaRollout {
 
     init(_ state: SchemaState, hosts: [OverviewHost]) {
         self.state = state
-        self.hosts = hosts.filter { !$0.verdict.isGone }
+        self.hosts = hosts.filter { !$0.fate.isGone }
     }
 
     /// All changes, oldest first.

@@ -253,6 +253,9 @@ package struct HostSetup {
             // Not readable by the agent's group, which includes applications that read the database.
             try files.file(member.member.key, invitation.member.key, mode: 0o600, owner: account)
             try extras.writeState(configuration, account, &files)
+            if Files.exists(configuration.database.path), !Files.exists(configuration.database.newIdentityFile) {
+                try files.file(configuration.database.newIdentityFile, [], owner: account)
+            }
             if let schemaFolder {
                 try files.folder(schemaFolder)
                 for file in extras.schema { try files.file("\(schemaFolder)/\(file.name)", file.content) }

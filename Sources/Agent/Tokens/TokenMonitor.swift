@@ -29,7 +29,9 @@ final class TokenMonitor: Sendable {
         let surveying = Task { [findings] in
             while !Task.isCancelled {
                 let open = await TokenMonitor.openHosts(of: node, includingDown: false)
-                let symptoms = TokenMonitor.symptoms(ofOpenHosts: open) + TokenMonitor.symptoms(ofExpiring: tokens.expiringSoon)
+                let symptoms =
+                    TokenMonitor.symptoms(ofOpenHosts: open) + TokenMonitor.symptoms(ofExpiring: tokens.expiringSoon)
+                    + TokenMonitor.symptoms(ofLostSecrets: tokens.gate.state == .complete ? tokens.withoutSuccessor : [])
                 findings.symptoms.withLock { $0 = symptoms }
                 try? await Task.sleep(for: TokenMonitor.memberInterval)
             }
@@ -57,6 +59,15 @@ final class TokenMonitor: Sendable {
         }
     }
 
+    private static func symptoms(ofLostSecrets names: [String]) -> [Symptom] {
+        names.prefix(namedLimit).map { name in
+            let text =
+                "the token \(name) was rotated, but the cluster lacks its new secret, as after restoring an earlier backup: run "
+                + "`patina token rotate \(name) --cluster` and give its clients the new secret, or revoke the token"
+            return Symptom(.other, text, about: "lost secret \(name)")
+        }
+    }
+
     private static func symptoms(ofOpenHosts names: [String]) -> [Symptom] {
         guard !names.isEmpty else { return [] }
         let hosts = names.prefix(Self.namedLimit).joined(separator: ", ")
@@ -72,5 +83,5 @@ extension TokenRegistry: TokenSink {
     /// Whether the registry has taken the records that the database has now.
     func isCurrent(at node: any ClusterRecordAccess) async -> Bool { (try? await node.clusterRecords(of: .token)) == records }
 
-    func setComplete(_ isComplete: Bool) { isIncomplete.store(!isComplete, ordering: .releasing) }
+    func take(_ state: TokenState) { gate.take(state) }
 }

@@ -13,18 +13,21 @@ final class TokenRegistry: TokenSource {
         let token: NamedToken
         let lease: TokenLease
         let bearer: TokenBearer
+        let gate: TokenGate?
         /// The cached verification result for the one token that matches the salt; nil until that token is presented.
         let verdict: Mutex<Bool?>
         /// In milliseconds since 1970; 0 if it was not used since the agent started.
         let lastUsed: Atomic<Int64>
 
-        /// - Parameter previous: the old entries of this name. The open streams of this secret continue unless a right was removed.
-        init(_ token: NamedToken, after previous: [Entry]) {
+        /// - Parameters:
+        ///   - previous: the old entries of this name. The open streams of this secret continue unless a right was removed.
+        ///   - gate: nil for a token of the file.
+        init(_ token: NamedToken, after previous: [Entry], gate: TokenGate?) {
             let same = previous.first { $0.token.verifier == token.verifier }
             let lease = same.flatMap { token.rights.covers($0.token.rights) && !$0.lease.hasEnded ? $0.lease : nil } ?? TokenLease()
             self.token = token
-            self.lease = lease
-            bearer = TokenBearer(token.rights) { lease.watch($0) }
+            (self.lease, self.gate) = (lease, gate)
+            bearer = TokenBearer(token.rights, delay: { gate?.delay($0) ?? false }, watch: { lease.watch($0) })
             verdict = Mutex(same?.verdict.withLock { $0 })
             lastUsed = Atomic(same?.lastUsed.load(ordering: .relaxed) ?? 0)
         }
@@ -43,8 +46,7 @@ final class TokenRegistry: TokenSource {
     let file: TokenFile?
     /// The number of full PBKDF2 verifications.
     let verifications = Atomic(0)
-    /// The node may still lack tokens that its cluster has.
-    let isIncomplete = Atomic(false)
+    let gate = TokenGate()
     private let wasFilled = Atomic(false)
     private let clock: @Sendable () -> Int64
     /// By name. The file's come first, and the newest before the replaced ones.
@@ -75,7 +77,7 @@ final class TokenRegistry: TokenSource {
 
     func bearer(of token: String) -> TokenBearer? {
         let now = clock()
-        guard let entry = entry(of: token, now: now), entry.isValid(at: now) else { return nil }
+        guard let entry = entry(of: token, now: now), entry.isValid(at: now), entry.gate?.isFull != true else { return nil }
         entry.lastUsed.store(now, ordering: .relaxed)
         return entry.bearer
     }
@@ -86,7 +88,7 @@ final class TokenRegistry: TokenSource {
         let now = clock()
         // A valid one has arrived since it was rejected.
         if let entry = entry(of: token, now: now) { return entry.isValid(at: now) ? .unknownYet : .expired }
-        return isIncomplete.load(ordering: .acquiring) && NamedToken.isWellFormed(token) ? .unknownYet : .invalid
+        return gate.state != .complete && NamedToken.isWellFormed(token) ? .unknownYet : .invalid
     }
 
     /// The entry whose secret the token has, even if it has expired.
@@ -149,6 +151,11 @@ final class TokenRegistry: TokenSource {
             .sorted { $0.name < $1.name }
     }
 
+    /// The cluster's tokens that were rotated, but whose new secret the cluster lacks, as after a restore from an earlier backup. Sorted.
+    var withoutSuccessor: [String] {
+        Dictionary(grouping: sources.withLock { $0.cluster }, by: \.name).filter { $0.value.allSatisfy(\.isReplaced) }.keys.sorted()
+    }
+
     // MARK: Changes
 
     /// Reloads the file, and ends the streams of tokens that have lost rights.
@@ -200,8 +207,9 @@ final class TokenRegistry: TokenSource {
 
     private func rebuild(from sources: Sources) {
         let old = entries.withLock { $0 }
-        let tokens: [NamedToken] = sources.file + sources.replacedInFile + sources.cluster.map(\.token)
-        let all = tokens.map { Entry($0, after: old[$0.name] ?? []) }
+        let all =
+            (sources.file + sources.replacedInFile).map { Entry($0, after: old[$0.name] ?? [], gate: nil) }
+            + sources.cluster.map(\.token).map { Entry($0, after: old[$0.name] ?? [], gate: gate) }
         if !all.isEmpty { wasFilled.store(true, ordering: .releasing) }
         let new = Dictionary(grouping: all, by: \.token.name)
         entries.withLock { $0 = new }

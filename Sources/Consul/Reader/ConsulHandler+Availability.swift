@@ -12,7 +12,7 @@ extension ConsulRequest.Refusal {
 /// Tells clients when the node's answers cannot be trusted. Patina has no leader, so "the leader" stands for the rest of the cluster.
 extension ConsulHandler {
     /// Whether a request must fail because the node has never synced. The routes of the local agent depend on no other host.
-    func mustAwaitSync(_ path: String) -> Bool { !reader.catalogue.availability.hasSynced && !path.hasPrefix("/v1/agent/") }
+    func mustAwaitSync(_ path: String) -> Bool { !reader.catalogue.availability.mayAnswer && !path.hasPrefix("/v1/agent/") }
 
     /// How long the node has been out of contact with its cluster; nil while it is in contact.
     var silence: Duration? { reader.catalogue.availability.lastContact.map { max(.milliseconds(1), Instant.now - $0) } }
@@ -22,7 +22,7 @@ extension ConsulHandler {
     /// The headers that identify the catalog state of a response.
     func stateFields(index: UInt64, hasLeader: Bool = true, _ more: [HeaderField] = []) -> [HeaderField] {
         let silence = self.silence?.milliseconds
-        let isCurrent = hasLeader && silence == nil && reader.catalogue.availability.isCopyCurrent
+        let isCurrent = hasLeader && silence == nil && reader.catalogue.availability.mayAnswerEmpty
         return [
             HeaderField("x-consul-index", "\(index)"), HeaderField("x-consul-knownleader", isCurrent ? "true" : "false"),
             HeaderField("x-consul-lastcontact", silence.map { "\($0)" } ?? "0"),

@@ -66,7 +66,7 @@ extension ConsulHandler {
 
     private func respond(to read: KeyRead, _ exchange: Exchange) {
         // The node may have moved to another cluster while the query was blocked.
-        guard reader.catalogue.availability.hasSynced else { return exchange.respond(noLeaderResponse) }
+        guard reader.catalogue.availability.mayAnswer else { return exchange.respond(noLeaderResponse) }
         if let listing = keys.promptListing(of: read.topic), let response = shortResponse(to: read, listing) {
             return exchange.respond(response)
         }
@@ -109,7 +109,7 @@ extension ConsulHandler {
 
     private func response(to read: KeyRead, _ document: inout KeyValueDocument, index: UInt64) -> Response {
         let fields = stateFields(index: index)
-        if document.isEmpty, !reader.catalogue.availability.isCopyCurrent { return noLeaderResponse }
+        if document.isEmpty, !reader.catalogue.availability.mayAnswerEmpty { return noLeaderResponse }
         // Only the list of all keys may be empty.
         guard !document.isEmpty || !document.needsValues && read.topic == .prefix([]) else { return Self.response(404, fields: fields) }
         guard read.form == .raw else { return Self.response(200, contentType: "application/json", fields: fields, document.finish()) }

@@ -73,7 +73,7 @@ extension ConsulHandler {
         guard reader.catalogue.isServing else { return noLeaderResponse }
         // The index is read first, so that it is never newer than the definitions.
         let index = reader.catalogue.index(of: .queries)
-        let (queries, isCurrent) = (reader.catalogue.queries, reader.catalogue.availability.isCopyCurrent)
+        let (queries, isCurrent) = (reader.catalogue.queries, reader.catalogue.availability.mayAnswerEmpty)
         guard case .definition(let id) = route else {
             guard isCurrent || !queries.all.isEmpty else { return noLeaderResponse }
             return queryResponse(.array(queries.all.map(Self.definition)), request, index: index)
@@ -87,7 +87,7 @@ extension ConsulHandler {
 
     private func resolve(_ name: String) throws(Refusal) -> PreparedQuerySet.Entry {
         do throws(PreparedQueryError) { return try reader.catalogue.queries.resolve(name) } catch {
-            throw error.kind == .notFound && !reader.catalogue.availability.isCopyCurrent ? .noLeader : Self.queryRefusal(error)
+            throw error.kind == .notFound && !reader.catalogue.availability.mayAnswerEmpty ? .noLeader : Self.queryRefusal(error)
         }
     }
 

@@ -39,13 +39,13 @@ extension ConsulHandler {
         let perform = { @Sendable () async throws -> Void in
             switch try await keys.perform(transaction) {
             case .committed(let entries):
-                if !transaction.writes, !reader.catalogue.availability.isCopyCurrent, Self.deniesKeys(transaction, entries) {
+                if !transaction.writes, !reader.catalogue.availability.mayAnswerEmpty, Self.deniesKeys(transaction, entries) {
                     return exchange.respond(noLeaderResponse)
                 }
                 let fields = Self.defaultFields + (transaction.writes ? [] : stateFields(index: 1))
                 await Self.send(Self.body(entries, options), fields, exchange)
             case .missing(let positions):
-                guard reader.catalogue.availability.isCopyCurrent else { return exchange.respond(noLeaderResponse) }
+                guard reader.catalogue.availability.mayAnswerEmpty else { return exchange.respond(noLeaderResponse) }
                 let failures = positions.map { position in
                     let key = String(decoding: transaction.operations[position].key, as: UTF8.self)
                     return TransactionRequest.Failure(position: position, reason: "key \(key.debugDescription) doesn't exist")

@@ -120,6 +120,7 @@ struct ConsulHandler: WebHandler {
         do throws(Refusal) { caller = authenticator.hasHadNamedTokens ? try admit(request.head) : nil } catch {
             return exchange.respond(Self.text(error))
         }
+        if caller?.delay({ loop.execute { answer(request, exchange) } }) == true { return }
         if mustAwaitSync(path) { return exchange.respond(noLeaderResponse) }
         if KeyValueRequest.covers(path) { return answerKeyRequest(request, path: path, exchange, for: caller) }
         if path == TransactionRequest.path { return answerTransaction(request, exchange, for: caller) }
@@ -155,7 +156,7 @@ struct ConsulHandler: WebHandler {
         let fields = catalogueFields(call.request, index: index) + (call.request.isCached ? Self.cacheFields(isKnown) : [])
         let signature = call.request.signature(of: call.path)
         // A cached response may be an empty one, which a node whose copy is out of date must not give.
-        let usesCache = reader.catalogue.availability.isCopyCurrent
+        let usesCache = reader.catalogue.availability.mayAnswerEmpty
         let known = usesCache ? bodies.body(signature, asOf: index) : nil
         let make = { @Sendable () throws(Refusal) -> [UInt8] in
             // Another request may have filled the cache meanwhile.

@@ -74,7 +74,7 @@ struct ConsulReader: Sendable {
 
     /// A node whose copy is out of date gives the answers that it has, and an error in place of an empty one.
     func answer(_ route: ConsulRoute, _ request: ConsulRequest) throws(Refusal) -> JSONValue {
-        let isCurrent = catalogue.availability.isCopyCurrent
+        let isCurrent = catalogue.availability.mayAnswerEmpty
         let answer = try document(route, request)
         guard !isCurrent, let topic = topic(of: route), topic != .nothing else { return answer }
         if case .mesh = route { return answer }

@@ -77,7 +77,7 @@ public final class ServiceCatalogue: Sendable {
     package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 100_000 }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
-    package var isServing: Bool { isLoaded && availability.hasSynced }
+    package var isServing: Bool { isLoaded && availability.mayAnswer }
 
     /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }
@@ -94,7 +94,7 @@ public final class ServiceCatalogue: Sendable {
         of view: ServiceView?, upTo worst: ServiceHealth, isListing: Bool = false, where isWanted: (ServiceView.Instance) -> Bool
     ) -> [ServiceView.Instance]? {
         guard let found = view.map({ $0.instances(upTo: worst, isListing: isListing, where: isWanted) }) ?? [] else { return nil }
-        return found.contains { $0.health <= worst } || availability.isCopyCurrent ? found : nil
+        return found.contains { $0.health <= worst } || availability.mayAnswerEmpty ? found : nil
     }
 
     /// Looks up a service case-insensitively. Returns nil if it has no instance.

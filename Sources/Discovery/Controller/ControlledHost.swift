@@ -7,7 +7,7 @@ import PatinaTasks
 /// What a `DiscoveryController` needs of its driver besides timers and jobs. It is called on the driver's thread.
 package protocol DiscoveryDriver: AnyObject {
     var now: Instant { get }
-    /// See `HostOutput.delayWrites`.
+    /// Writes to built-in tables have to wait.
     var delaysWrites: Bool { get }
 
     func read(_ query: Statement) throws(StoreError) -> (columns: [String], rows: [[Value]])

@@ -29,8 +29,8 @@ package final class DiscoveryController: Controller {
         _ driver: any DiscoveryDriver, actor: ActorID, name: String, settings: HostSettings, files: ServiceRegistry.Files, random: Random,
         engine: (any ContainerEngineDriver)?, changed: @escaping @Sendable () -> Void
     ) {
-        var unready = Availability()
-        (unready.hasSynced, unready.isCurrent, unready.knowsMembers, unready.isCopyCurrent) = (false, false, false, false)
+        var unready = HostView()
+        (unready.phase, unready.evidence, unready.mayAnswer, unready.knowsMembers) = (.catchingUp, .none, false, false)
         host = ControlledHost(actor: actor, settings: settings, availability: AvailabilityBoard(unready), random: random)
         let index = ServiceCatalogue.initialIndex(at: host.wall, seed: host.seed())
         catalogue = ServiceCatalogue(index: index, availability: host.availability, changed: changed)

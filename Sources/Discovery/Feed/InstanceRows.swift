@@ -20,7 +20,7 @@ package struct InstanceRows: ServiceInstanceSource {
 
     package func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
         // A catalog that loads on demand must not start earlier, because the node would not wait for it.
-        guard catalogue.availability.hasSynced else {
+        guard catalogue.availability.mayAnswer else {
             throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
         }
         if !catalogue.isLoaded { load(mayWait) }
@@ -35,7 +35,7 @@ package struct InstanceRows: ServiceInstanceSource {
             rows += found.map(row)
             isAnyHealthy = isAnyHealthy || found.contains { $0.health <= worst }
         }
-        guard isAnyHealthy || catalogue.availability.isCopyCurrent else {
+        guard isAnyHealthy || catalogue.availability.mayAnswerEmpty else {
             throw .rowsUnavailable("this node's copy of the service catalog is out of date, and has no healthy instance: try again later")
         }
         return rows

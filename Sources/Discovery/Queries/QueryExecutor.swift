@@ -43,7 +43,7 @@ package struct QueryExecutor: Sendable {
         if outcome.instances.isEmpty, matching.contains(where: { ($0.node.isAwaited || $0.node.awaitsAgent) && $0.health <= worst }) {
             return nil
         }
-        if outcome.instances.isEmpty, !catalogue.availability.isCopyCurrent { return nil }
+        if outcome.instances.isEmpty, !catalogue.availability.mayAnswerEmpty { return nil }
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
         return outcome

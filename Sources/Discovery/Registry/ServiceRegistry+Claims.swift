@@ -15,7 +15,7 @@ extension ServiceRegistry {
     /// A failure is not the caller's, because each round tries again.
     func claim(_ names: [String]) async {
         // Before the node has caught up, it may know neither the older members nor the existing claims.
-        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.isCurrent, await !hasOlderMembers()
+        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.mayRepair, await !hasOlderMembers()
         else { return }
         do throws(RegistryError) {
             let missing = Set(names).subtracting(try await claimedNames()).sorted()
@@ -44,7 +44,8 @@ extension ServiceRegistry {
         let members = await backend.hosts()?.map(\.member.member)
         if members?.contains(where: { $0.attributes.host == name }) == true { return }
         // Under the claim, the new rows would not be served, so the client has to know.
-        guard seesWholeCluster, members?.contains(where: { $0.state.isPresent && $0.attributes.isEmpty }) == false else {
+        let hasAllNames = members?.contains { $0.state.isPresent && $0.attributes.isEmpty } == false
+        guard backend.availability.current.mayDestroy, hasAllNames else {
             throw RegistryError(
                 "the node \(name) ran an agent, and this host cannot tell whether it is still a member: retry later, or at another host",
                 .failed)

@@ -48,7 +48,7 @@ extension ServiceRegistry {
         await reconcileRows()
         await confirmMaintenance()
         await markUnregistered(isDue: hasNamesakes == true)
-        await reconcileDetails(knowsMembers: backend.availability.current.isCurrent)
+        await reconcileDetails(knowsMembers: backend.availability.current.mayRepair)
         await claimAgentNames()
         await removeForgottenHosts()
         // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.

@@ -27,7 +27,7 @@ extension ServiceRegistry {
 
     /// Settles the rows of a predecessor that arrive after `prepare`, as they do if this host has first synced with other new hosts.
     func settleLateRows() async {
-        guard !isEnding, !hasLiveNamesake, backend.availability.current.isCurrent else { return }
+        guard !isEnding, !hasLiveNamesake, backend.availability.current.mayRepair else { return }
         let older = "node = ?1 AND source = 'patina' AND updated_at < ?2"
         let query = "SELECT id, NULL FROM consul_services WHERE \(older) UNION ALL SELECT service_id, id FROM consul_checks WHERE \(older)"
         let hasStrays = try? await select(query, [.text(rows.host), .integer(startedAt)]).contains { row in
@@ -46,7 +46,7 @@ extension ServiceRegistry {
     ///
     /// - Parameter isDue: if false, checks are only removed.
     func markUnregistered(isDue: Bool) async {
-        guard !isEnding, backend.availability.current.isCurrent else { return }
+        guard !isEnding, backend.availability.current.mayRepair else { return }
         let query = Statement(
             """
             SELECT id, 1, name FROM consul_services WHERE node = ?1 AND source = 'patina'
@@ -78,18 +78,12 @@ extension ServiceRegistry {
         markedServices.remove(service)
     }
 
-    /// False if a host may only seem to be no member. To a node that is cut off, everyone else looks forgotten in the end.
-    var seesWholeCluster: Bool {
-        let availability = backend.availability.current
-        return availability.isCurrent && availability.lastContact == nil && !availability.isInMinority
-    }
-
     /// Deletes the rows of hosts that have been no member for `Limits.forgottenHostTime`. The member with the least actor ID does this
     /// for all. A host that returns after all writes its rows again, and finds its maintenance mode still there.
     func removeForgottenHosts() async {
         do {
             let least = Statement("SELECT min(actor) FROM __patina_members WHERE state IN ('alive', 'suspect')")
-            let isInContact = seesWholeCluster && !isEnding
+            let isInContact = backend.availability.current.mayDestroy && !isEnding
             guard isInContact, try await backend.rows(of: least).first?.first == .blob(backend.actor.bytes) else {
                 forgottenSince = [:]
                 // That member may run an earlier release, which takes every host in `consul_nodes` for an external one.

@@ -117,7 +117,11 @@ final class APIHandler: AnyThreadHandler {
         }
         let query = RequestQuery(request.head.query)
         var call = Route.Call(request: request, query: query, exchange: exchange, limit: lanes[route.lane.rawValue], permit: permit)
-        if authorization.authenticator.hasHadNamedTokens, let refusal = admit(&call, to: route) { return exchange.respond(refusal) }
+        if authorization.authenticator.hasHadNamedTokens {
+            let verdict = authorization.verdict(on: request.head)
+            if case .named(let bearer) = verdict, bearer.delay({ Task { self.begin(request, exchange, permit) } }) { return }
+            if let refusal = admit(&call, to: route, by: verdict) { return exchange.respond(refusal) }
+        }
         if let tracer { call.trace(route, with: tracer) }
         do {
             try operation.answer(self, call)
@@ -127,8 +131,8 @@ final class APIHandler: AnyThreadHandler {
     }
 
     /// Checks the token again, because it may have been revoked while the body arrived, and binds the call to it.
-    private func admit(_ call: inout Route.Call, to route: Route) -> Response? {
-        switch authorization.verdict(on: call.request.head) {
+    private func admit(_ call: inout Route.Call, to route: Route, by verdict: Authorization.Verdict) -> Response? {
+        switch verdict {
         case .everything: return nil
         case .refused(let refusal): return refusal
         case .named(let bearer):

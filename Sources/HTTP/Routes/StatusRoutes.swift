@@ -60,8 +60,8 @@ extension APIHandler {
     func availabilityReply() -> Response {
         let state = backend.availability.current
         let body = JSONValue.members(
-            ("ready", .boolean(state.isReady)), ("synced", .boolean(state.hasSynced)), ("isolated", .boolean(state.isIsolated)),
-            ("members_in_doubt", .boolean(state.doubtsMembers)), ("out_of_date", .boolean(!state.isCopyCurrent)),
+            ("ready", .boolean(state.isReady)), ("synced", .boolean(state.mayAnswer)), ("isolated", .boolean(state.isIsolated)),
+            ("members_in_doubt", .boolean(state.doubtsMembers)), ("out_of_date", .boolean(!state.mayAnswerEmpty)),
             ("shared_schema", .boolean(isSchemaShared)))
         return .json(200, body.json())
     }

@@ -9,8 +9,8 @@ package struct ReadinessTracker: Sendable {
     /// Without `isStrict`, a node that finds no peer is ready after this time.
     package static let aloneTimeout = Duration.seconds(10)
     /// How long a first node waits for former peers that may be gone for good, because it was restored or they have left. They call their
-    /// bootstrap addresses every 5 to 10 seconds.
-    package static let formerPeersTimeout = Duration.seconds(15)
+    /// bootstrap addresses every 5 to 10 seconds. Any node waits as long if it finds only peers that prove nothing.
+    static let formerPeersTimeout = Duration.seconds(15)
     /// How long a preparation waits for the members' host names. Very old releases never send one.
     static let namesTimeout = Duration.seconds(2)
     /// How long deferred versions are awaited once their schema change seems to be lost. The node syncs several times in this period.
@@ -29,6 +29,8 @@ package struct ReadinessTracker: Sendable {
         var withholdsRows = false
         /// Every deferred version follows a missing one of a writer that is gone, which may have had the DDL that it needs.
         var isSchemaChangeLost = false
+        /// The node is level with its peers, but they do not suffice (`PeerEvidence`).
+        var lacksWitness = false
     }
 
     private enum Preparation { case alone, withPeers, obsolete }
@@ -43,21 +45,21 @@ package struct ReadinessTracker: Sendable {
     private var cluster: UInt16
     private var startedAt: Instant
     /// The bootstrap list names no other node.
-    package private(set) var isFirst = false
+    private(set) var isFirst = false
     private var hasMetPeers = false
     private var dueSince: Instant?
     private var schemaLostSince: Instant?
     private var preparation: Preparation?
     /// The mark that the database should have.
-    package private(set) var mark: SyncMark
+    private(set) var mark: SyncMark
     /// The node has received its peers' versions, or has stopped waiting for peers.
     private(set) var isCurrent = false
     /// A preparation has finished since the node joined this cluster.
     private(set) var isPrepared = false
     /// A preparation has finished after the node received its peers' versions.
-    package private(set) var isPreparedWithPeers = false
+    private(set) var isPreparedWithPeers = false
     /// Once true, it stays true.
-    package private(set) var isReady = false
+    private(set) var isReady = false
 
     /// - Parameters:
     ///   - mark: the stored mark.
@@ -84,16 +86,10 @@ package struct ReadinessTracker: Sendable {
 
     // MARK: Results
 
-    package var hasSynced: Bool { (isFirst && !(hasCredentials && mark == .restored)) || mark == .cluster(cluster) }
+    var hasSynced: Bool { (isFirst && !(hasCredentials && mark == .restored)) || mark == .cluster(cluster) }
 
     /// The node has no peers to wait for.
-    package var isStandalone: Bool { isFirst && !hasContacts && mark != .restored }
-
-    /// The node has everything that its peers had, although the schema may defer some of it.
-    package var hasReceivedAll: Bool { isStandalone || isPreparedWithPeers }
-
-    /// Unlike `isReady`, this is false for a node that gave up on its peers.
-    package var hasCaughtUp: Bool { isStandalone || (isPreparedWithPeers && isReady) }
+    var isStandalone: Bool { isFirst && !hasContacts && mark != .restored }
 
     /// Whether the passing of time, or a change of the facts, can change the results.
     var needsClock: Bool { dueSince != nil || (isPrepared && !isReady) || (!isCurrent && peerTimeout != nil) }
@@ -119,15 +115,14 @@ package struct ReadinessTracker: Sendable {
     /// The node has moved to another cluster, with which it has not synced.
     mutating func move(to cluster: UInt16, now: Instant) {
         (self.cluster, mark, startedAt) = (cluster, .never, now)
-        (hasMetPeers, isCurrent, isPrepared, dueSince) = (false, false, false, nil)
+        (hasMetPeers, isCurrent, isPrepared, isPreparedWithPeers, dueSince) = (false, false, false, false, nil)
         if preparation != nil { preparation = .obsolete }
     }
 
     /// - Returns: true if a preparation must start now. Call `prepared` when it has finished.
     mutating func advance(to now: Instant, _ facts: Facts) -> Bool {
-        if !isCurrent, let peerTimeout, facts.isAlone || isStandalone, now - startedAt >= peerTimeout {
-            (isCurrent, dueSince) = (true, now)
-        }
+        let timeout = facts.lacksWitness ? peerTimeout ?? Self.formerPeersTimeout : facts.isAlone || isStandalone ? peerTimeout : nil
+        if !isCurrent, let timeout, now - startedAt >= timeout { (isCurrent, dueSince) = (true, now) }
         schemaLostSince = isPrepared && facts.isSchemaChangeLost ? schemaLostSince ?? now : nil
         let hasGivenUp = now - (schemaLostSince ?? now) >= Self.lostSchemaTimeout
         let isApplied = (facts.deferredVersions == 0 || hasGivenUp) && !facts.withholdsRows

@@ -24,4 +24,7 @@ package enum HostMutant: String, Hashable, Sendable {
     case finishedNotRestored = "finished-not-restored"
     case eventsTrusted = "events-trusted"
     case failedListingTrusted = "failed-listing-trusted"
+    case rollbackIgnored = "rollback-ignored"
+    case rangesUsedAfterWait = "ranges-used-after-wait"
+    case refusalIgnored = "refusal-ignored"
 }

@@ -1,88 +1,87 @@
 import PatinaProtocol
 import PatinaStore
 
-/// Runs `ReadinessTracker`, `IsolationDetector` and `MemberRoster`: it carries out their decisions, and publishes the result as an
-/// `Availability`.
+/// Computes the `HostView`, and carries out the decisions of the state machines from which it follows.
+///
+/// Each input changes one of them. `update` then advances all, and `view(in:)` derives the view from their states alone.
 package final class AvailabilityController: Controller {
     /// The timer's interval while a write is awaited, while a decision is pending, and otherwise.
     private static let ticks = (write: Duration.milliseconds(5), busy: Duration.milliseconds(250), idle: Duration.seconds(3))
+    /// How long a member must have been unreachable to be reported.
+    private static let unreachableTime = Duration.seconds(5)
 
-    package private(set) var readiness: ReadinessTracker
-    package private(set) var roster: MemberRoster
-    /// As last published.
-    package private(set) var current = Availability()
+    private(set) var view = HostView()
+    private(set) var members: MemberWatch
     private(set) var expectsOthers: Bool
     /// Nil unless `HostSettings.runsServices`.
     let standings: StandingController?
-    private var isolation: IsolationDetector
+    private var readiness: ReadinessTracker
+    private var evidence: PeerEvidence
+    private var delay: WriteDelay
     private var merges = MergeFailures()
-    /// Since when `Availability.isCopyCurrent` has been false.
-    private var staleSince: Instant?
+
     private let table: MemberTableController
     private let deferredVersions: () -> Int
-    private let own: ActorID
     private let startedAt: Instant
-    /// The previous run left a member list, which is complete until it can be compared with a peer's.
-    private var hadMembers: Bool
-    private var storedMark: SyncMark?
-    private var announced: (hasSynced: Bool, isCurrent: Bool, isReady: Bool)?
+    /// Since when `HostView.mayAnswerEmpty` has been false.
+    private var staleSince: Instant?
+    /// What the driver, the node, the store and the log were last told.
+    private var told: (view: HostView, standing: SyncStanding?, mark: SyncMark?, isolation: String?, ofSchemaFiles: Bool)
     private var isTimerSet = false
-    private var hasLoggedCatchUp = false
-    private var hasLoggedSchema = false
-    private var isSchemaShared = false
+    private var isAskingStore = false
 
     init(
         _ settings: HostSettings, _ database: OpenedDatabase, _ environment: HostEnvironment, network: UInt16, known: KnownHosts,
         table: MemberTableController, now: Instant
     ) {
-        let (own, wall) = (database.actor, settings.store.wallClock() / 1_000_000)
-        (self.own, self.table, startedAt, storedMark) = (own, table, now, database.memory?.mark)
-        deferredVersions = environment.deferredVersions
+        let (own, wall, limits) = (database.actor, settings.store.wallClock() / 1_000_000, settings.availability)
+        (self.table, startedAt, deferredVersions) = (table, now, environment.deferredVersions)
+        told = (HostView(), nil, database.memory?.mark, nil, false)
         let rows = (database.memory?.members ?? []).map { stored -> (row: MemberChanges.Row, since: Instant) in
             var row = stored.row
             if known.hosts[row.record.actor]?.isEphemeral == true { row.attributes = row.attributes.markedEphemeral() }
             // The bounds keep a damaged time from overflowing.
             return (row, now - .milliseconds(wall - min(max(stored.since, 0), wall)))
         }
+        members = MemberWatch(own: own, rows: rows, membership: settings.membership, settings: limits, mutant: settings.mutant, now: now)
+        let doubts = DiskDoubts(bytes: database.memory?.doubtedHosts ?? [], now: now, wall: wall, limit: limits.lastKnownTime)
+        standings = settings.runsServices ? StandingController(own: own, rows: rows, doubts: doubts, settings: limits) : nil
+
         let states = Dictionary(rows.map { ($0.row.record.actor, $0.row.state) }) { first, _ in first }
         let contacts: [Member.State?] = database.members.filter { $0.actor != own }.map { states[$0.actor] }
         expectsOthers = !contacts.isEmpty || !environment.isFirst
         readiness = ReadinessTracker(
-            mark: storedMark, cluster: network, isFirst: environment.isFirst, contacts: contacts, isStrict: settings.availability.isStrict,
+            mark: told.mark, cluster: network, isFirst: environment.isFirst, contacts: contacts, isStrict: limits.isStrict,
             hasCredentials: environment.hasCredentials, now: now)
-        roster = MemberRoster(own: own, rows: rows, membership: settings.membership, now: now)
-        isolation = IsolationDetector(settings.availability, probePeriod: settings.membership.probePeriod)
-        let doubts = DiskDoubts(
-            bytes: database.memory?.doubtedHosts ?? [], now: now, wall: wall, limit: settings.availability.lastKnownTime)
-        standings = settings.runsServices ? StandingController(own: own, rows: rows, doubts: doubts, settings: settings.availability) : nil
-        hadMembers = roster.hasRemembered
-        var down: [ActorID: Instant] = [:]
-        for (row, since) in rows where row.record.actor != own {
-            let isEphemeral = row.attributes.isEphemeral
-            if row.state == .down, !isEphemeral { down[row.record.actor] = since }
-            if row.state != .down { isolation.note(row.record.actor, row.state, isEphemeral: isEphemeral, now: now) }
-        }
-        isolation.recall(down, now: now)
+        let hadSynced = readiness.mark == .cluster(network)
+        let permanent = rows.map(\.row).filter { $0.record.actor != own && !$0.attributes.isEphemeral }
+        evidence = PeerEvidence(hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [])
+        delay = WriteDelay(
+            limit: limits.writeDelay, mark: readiness.mark, expectsOthers: expectsOthers,
+            hadPeers: !known.hosts.isEmpty || database.ledger.actors.count > 1, now: now)
+        if settings.mutant == .writesAtOnce || settings.mutant == .rollbackIgnored && hadSynced { delay.shorten(to: .identityValues) }
     }
 
     // MARK: Inputs
 
     package func handle(_ input: ControllerInput, in context: any ControllerContext) {
+        let now = context.now
         switch input {
         case .started:
-            if case .cluster(let stored)? = storedMark, stored != context.node.configuration.cluster { forgetCluster(in: context) }
-            if context.settings.mutant == .readyAtOnce { readiness.caughtUp(now: context.now) }
+            if case .cluster(let stored)? = told.mark, stored != context.node.configuration.cluster { forgetCluster(in: context) }
+            if context.settings.mutant == .readyAtOnce { readiness.caughtUp(now: now) }
+            // The other controllers have not started, so nothing is announced yet.
+            view = view(in: context)
             return
         case .review: obeyRemovals(in: context)
         case .timer: isTimerSet = false
-        case .membersChanged(let changes): write(roster.show(changes), in: context)
+        case .membersChanged(let changes): changeMembers(in: context) { $0.show(changes) }
+        case .notified(.level(let peers)): evidence.level(with: peers)
         case .notified(.caughtUp):
-            readiness.caughtUp(now: context.now)
-            roster.caughtUp(now: context.now)
+            evidence.sampled()
+            members.roster.caughtUp(now: now)
         case .notified(.removal(.removedFromCluster)): break
-        case .schemaChanged(let summary):
-            isSchemaShared = summary.isShared
-            if readiness.isReady { return }
+        case .schemaChanged: if readiness.isReady { return }
         case .prepared:
             // After a turn of the writer, its count of deferred versions includes the last merge.
             return context.write(.ordinary) { _, _ in
@@ -94,61 +93,66 @@ package final class AvailabilityController: Controller {
             readiness.foundToBeFirst()
             if readiness.isStandalone { expectsOthers = false }
         case .nodeReplaced(let network):
-            guard let network else { return roster.restart(now: context.now) }
-            readiness.move(to: network, now: context.now)
-            forgetCluster(in: context)
-        case .mergeFailed: merges.failed(now: context.now)
-        case .notified, .mergesLate, .readinessChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks, .migrationClaimed,
-            .migrationEnded, .writeFailed:
+            told.standing = nil
+            if let network {
+                readiness.move(to: network, now: now)
+                evidence = PeerEvidence(hadSynced: false, awaited: [])
+                forgetCluster(in: context)
+            } else {
+                members.roster.restart(now: now)
+            }
+        case .mergeFailed: merges.failed(now: now)
+        case .notified, .mergesLate, .viewChanged, .schemaFilesApplied, .evidenceChanged, .ownChecks, .migrationClaimed, .migrationEnded,
+            .writeFailed:
             return
         }
         update(in: context)
     }
 
+    private func changeMembers(in context: any ControllerContext, _ body: (inout MemberRoster) -> MemberChanges) {
+        let changes = members.change(now: context.now, body)
+        guard !changes.rows.isEmpty || !changes.forgotten.isEmpty else { return }
+        // A reader that sees a member go down must already see the doubt about it.
+        members.advance(to: context.now, silence: context.now - (context.heardAt ?? startedAt))
+        let facts = standingFacts(at: context.now)
+        var doubting = told.view
+        doubting.doubtsMembers = doubting.doubtsMembers || members.isolation.isInDoubt
+        if doubting != told.view { publish(doubting, in: context) }
+        standings?.show(changes, facts, in: context)
+        table.show(changes, in: context)
+    }
+
+    private func forgetCluster(in context: any ControllerContext) {
+        members.forgetCluster()
+        changeMembers(in: context) { $0.forgetRemembered() }
+    }
+
     /// Drops the removed members that only the previous run knew. The protocol drops the others.
     private func obeyRemovals(in context: any ControllerContext) {
         let removals = context.records(of: .removal).compactMap { HostRemoval($0) }
-        if roster.hasRemembered, !removals.isEmpty {
+        if members.roster.hasRemembered, !removals.isEmpty {
             let byActor = Dictionary(grouping: removals, by: \.actor)
-            let changes = roster.forgetRemembered { row in (byActor[row.record.actor] ?? []).contains { $0.covers(row.record) } }
-            write(changes, in: context)
+            changeMembers(in: context) { roster in
+                roster.forgetRemembered { row in (byActor[row.record.actor] ?? []).contains { $0.covers(row.record) } }
+            }
         }
         guard expectsOthers, context.isAlone, isLastHost(after: removals, in: context) else { return }
         expectsOthers = false
         readiness.foundToBeLast()
+        evidence.awaitNobody()
     }
 
     /// Whether the other hosts are gone on purpose, so that having no peer is neither a problem nor a reason to wait.
     private func isLastHost(after removals: [HostRemoval], in context: any ControllerContext) -> Bool {
         let (node, known) = (context.node, context.knownHosts.hosts)
-        guard roster.expected == 0, context.removalProblem == nil, readiness.isFirst || !node.bootstrap.isEmpty else { return false }
+        guard members.roster.expected == 0, context.ownRemoval == nil, readiness.isFirst || !node.bootstrap.isEmpty else { return false }
         // unordered: they become a set.
         let retired = removals.compactMap { known[$0.actor] } + known.values.filter(\.isEphemeral)
-        let (addresses, address) = (Set(retired.map(\.record.address)), node.member(own)?.record.address)
+        let (addresses, address) = (Set(retired.map(\.record.address)), node.member(node.configuration.actor)?.record.address)
         return !retired.isEmpty && readiness.hasSynced && node.bootstrap.allSatisfy { $0 == address || addresses.contains($0) }
     }
 
-    private func forgetCluster(in context: any ControllerContext) {
-        hadMembers = false
-        isolation = IsolationDetector(context.settings.availability, probePeriod: context.settings.membership.probePeriod)
-        write(roster.forgetRemembered(), in: context)
-    }
-
     // MARK: Decisions
-
-    private func write(_ changes: MemberChanges, in context: any ControllerContext) {
-        guard !changes.rows.isEmpty || !changes.forgotten.isEmpty else { return }
-        let now = context.now
-        for actor in changes.forgotten { isolation.note(actor, nil, now: now) }
-        for row in changes.rows where row.record.actor != own && context.settings.mutant != .isolationIgnored {
-            isolation.note(row.record.actor, row.state, isEphemeral: roster.isEphemeral(row.record.actor), now: now)
-        }
-        // A reader that sees a member go down must already see the doubt about it.
-        isolation.advance(to: now, silence: now - (context.heardAt ?? startedAt))
-        publish(isWritten: false, in: context)
-        standings?.show(changes, standingFacts, in: context)
-        table.show(changes, in: context)
-    }
 
     /// Acts on whatever is due, and sets the timer.
     private func update(in context: any ControllerContext) {
@@ -156,25 +160,22 @@ package final class AvailabilityController: Controller {
         // The remembered members are many only right after a start, and nothing about them is urgent.
         if !isTimerSet {
             let node = context.node
-            let due = roster.advance(to: now) { node.health(of: $0).map { ($0.health.hasCaughtUp, $0.departure?.state == .left) } }
-            write(due, in: context)
+            changeMembers(in: context) { $0.advance(to: now) { node.health(of: $0).map { ($0.health.hasCaughtUp, $0.hasLeft) } } }
+            if standings != nil { merges.advance(to: now, isFailing: node.isMergeFailing, lack: node.lack) }
         }
-        isolation.advance(to: now, silence: now - (context.heardAt ?? startedAt))
-        if standings != nil, !isTimerSet { merges.advance(to: now, isFailing: context.node.isMergeFailing, lack: context.node.lack) }
-        var mustPrepare = false
-        announceReadiness(in: context)
-        if readiness.needsClock {
-            let facts = ReadinessTracker.Facts(
-                isAlone: context.isAlone, areMembersListed: table.isIdle && roster.isComplete, deferredVersions: deferredVersions(),
-                awaitsSchema: context.awaitsSchema,
-                withholdsRows: context.node.withheldWrites(at: now) != nil || isSchemaShared && context.node.refetchesOverflow,
-                isSchemaChangeLost: isSchemaShared && Self.defersOnlyAfterLosses(context.node))
-            mustPrepare = readiness.advance(to: now, facts)
-            announceReadiness(in: context)
-        }
-        if storedMark != readiness.mark { store(readiness.mark, in: context) }
-        publish(isWritten: table.isIdle, in: context)
-        standings?.take(standingFacts, in: context)
+        members.advance(to: now, silence: now - (context.heardAt ?? startedAt))
+        weighEvidence(in: context)
+        // The schema's controller may start work that readiness has to wait for.
+        announceView(in: context)
+        let mustPrepare = (readiness.needsClock || lacksWitness) && readiness.advance(to: now, readinessFacts(in: context))
+        advanceDelay(in: context)
+        announceView(in: context)
+
+        if told.mark != readiness.mark { store(readiness.mark, in: context) }
+        tellNode(in: context)
+        if view != told.view { publish(view, in: context) }
+        log(in: context)
+        standings?.take(standingFacts(at: now), in: context)
         // The preparation reads what was just published.
         if mustPrepare { context.emit(.prepare) }
         guard let tick else { return }
@@ -182,34 +183,132 @@ package final class AvailabilityController: Controller {
         context.wake(self, at: now + tick)
     }
 
-    private static func defersOnlyAfterLosses(_ node: Node) -> Bool {
-        // The schema stands still during a snapshot transfer, so versions are deferred although their DDL has arrived.
-        guard !node.hasUnfinishedSnapshot else { return false }
-        return node.ledger.scattered.allSatisfy { actor in
-            guard let entry = node.ledger[actor], let first = entry.deferred.min else { return true }
-            return first - 1 > entry.contiguous && node.member(actor)?.state.isPresent != true
+    private var lacksWitness: Bool { evidence.isSampled && !evidence.suffices }
+
+    private func weighEvidence(in context: any ControllerContext) {
+        evidence.review { actor in
+            context.node.member(actor).map { !$0.attributes.isEmpty && !$0.attributes.isEphemeral } ?? false
+        } expected: {
+            Set(context.hostStates().filter { !$0.isReplaced }.map(\.member.member.record.actor))
+        }
+        if evidence.takeCatchUp() { readiness.caughtUp(now: context.now) }
+    }
+
+    private func readinessFacts(in context: any ControllerContext) -> ReadinessTracker.Facts {
+        let (node, isShared) = (context.node, context.isSchemaShared)
+        return ReadinessTracker.Facts(
+            isAlone: context.isAlone, areMembersListed: table.isIdle && members.roster.isComplete, deferredVersions: deferredVersions(),
+            awaitsSchema: context.awaitsSchema,
+            withholdsRows: node.withheldWrites(at: context.now) != nil || isShared && node.refetchesOverflow,
+            isSchemaChangeLost: isShared && node.defersOnlyAfterLosses, lacksWitness: lacksWitness)
+    }
+
+    private func advanceDelay(in context: any ControllerContext) {
+        guard let end = delay.end(isAlone: context.isAlone || lacksWitness) else { return }
+        guard context.now < end, !readiness.isStandalone else {
+            if delay.wait >= .applicationWrites, !readiness.isStandalone {
+                let text = "accepting writes although this host has not caught up; they may lose against older writes to the same rows"
+                context.log(.notice, text)
+            }
+            return delay.shorten(to: .nothing)
+        }
+        context.wake(self, at: end)
+        if delay.wait == .identityValues, readiness.isPreparedWithPeers { delay.shorten(to: .nothing) }
+        // Withheld versions may have rows of any table.
+        guard evidence.suffices || evidence.hasCurrentPeer, context.node.withheldWrites(at: context.now) == nil else { return }
+        delay.shorten(to: .applicationWrites)
+        guard delay.wait == .applicationWrites, !isAskingStore else { return }
+        isAskingStore = true
+        // Versions that wait for schema files or for a paused table do not count, because only an operator can release them.
+        context.write(.ordinary) { store, _ in
+            store.isSchemaShared && store.waitingVersions > 0 && !store.isPausing
+        } then: { [self] result, context in
+            isAskingStore = false
+            guard case .success(false) = result else { return }
+            delay.shorten(to: .identityValues)
+            update(in: context)
         }
     }
 
     private var tick: Duration? {
         if !table.isIdle, !table.hasFailed, !readiness.isPrepared, readiness.isCurrent { return Self.ticks.write }
         // The message that restores contact need not change any member, so nothing else would notice it.
-        let isOutOfContact = current.lastContact != nil
-        if merges.needsClock { return Self.ticks.busy }
-        if readiness.needsClock || isolation.needsClock || roster.needsClock || !table.isIdle || isOutOfContact { return Self.ticks.busy }
+        let isPending = view.lastContact != nil || delay.wait != .nothing || lacksWitness && !readiness.isCurrent || !table.isIdle
+        if isPending || merges.needsClock || readiness.needsClock || members.needsClock { return Self.ticks.busy }
         // A store that does not answer causes no input.
-        return roster.hasRemembered || standings != nil ? Self.ticks.idle : nil
+        return members.roster.hasRemembered || standings != nil ? Self.ticks.idle : nil
     }
 
-    private func announceReadiness(in context: any ControllerContext) {
-        if let announced, announced == (readiness.hasSynced, readiness.isCurrent, readiness.isReady) { return }
-        announced = (readiness.hasSynced, readiness.isCurrent, readiness.isReady)
-        context.announce(.readinessChanged)
+    // MARK: The view
+
+    private func view(in context: any ControllerContext) -> HostView {
+        let (now, heardAt, isolation) = (context.now, context.heardAt ?? startedAt, members.isolation)
+        var new = HostView()
+        new.evidence = readiness.isPreparedWithPeers ? evidence.isWitnessed ? .witness : .peers : readiness.isStandalone ? .noPeers : .none
+        (new.wait, new.awaitsWitness, new.mayAnswer) = (delay.wait, evidence.awaitsWitness && !readiness.isStandalone, readiness.hasSynced)
+        new.removal = context.ownRemoval
+        new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
+
+        new.knowsMembers = members.hadMembers || readiness.isPrepared
+        // No doubt is lifted while readers still see the old rows.
+        new.doubtsMembers =
+            isolation.isInDoubt || members.roster.hasUnheard || !(new.knowsMembers || readiness.isStandalone)
+            || !table.isIdle && told.view.doubtsMembers
+        new.isIsolated = isolation.isolatedSince != nil
+        let hasHeard = context.heardAt != nil
+        let isSilent = !hasHeard || now - heardAt >= context.settings.membership.probePeriod * IsolationDetector.silentPeriods
+        let isMissingPeers = members.roster.expected > 0 || (!hasHeard && expectsOthers && !(readiness.isFirst && readiness.isCurrent))
+        new.lastContact = isSilent && isMissingPeers ? heardAt : isolation.isolatedSince.map { min($0, heardAt) }
+
+        new.phase =
+            if new.removal != nil {
+                .removed
+            } else if !readiness.isPrepared, !readiness.isStandalone {
+                readiness.isCurrent ? .loading : delay.wait == .nothing ? .gaveUp : .catchingUp
+            } else if merges.isBehind {
+                .outOfDate
+            } else if !new.hasCaughtUp {
+                .alone
+            } else {
+                new.lastContact != nil || isolation.isInMinority ? .cutOff : .current
+            }
+        return new
+    }
+
+    private func announceView(in context: any ControllerContext) {
+        let (old, new) = (view, view(in: context))
+        view = new
+        staleSince = new.mayAnswerEmpty ? nil : staleSince ?? context.now
+        if new != old { context.announce(.viewChanged) }
+    }
+
+    private func standingFacts(at now: Instant) -> StandingTracker.Facts {
+        StandingTracker.Facts(
+            isWatching: readiness.isPrepared, lostMembers: members.isolation.lostMembers,
+            servesLastKnown: members.isolation.servesLastKnown(now: now), staleSince: staleSince)
+    }
+
+    // MARK: Outputs
+
+    private func publish(_ new: HostView, in context: any ControllerContext) {
+        for (level, text) in new.messages(since: told.view) { context.log(level, text) }
+        told.view = new
+        context.emit(.publish(new))
+    }
+
+    private func tellNode(in context: any ControllerContext) {
+        let node = context.node
+        // A host that has removed itself must still pass on that record.
+        let isSilenced =
+            view.phase == .removed && node.ownRemoval?.author != node.configuration.actor && context.settings.mutant != .refusalIgnored
+        let standing = isSilenced ? .removed : evidence.standing(in: view.phase)
+        if standing != told.standing { context.emit(.deliver(.command(.stand(standing)))) }
+        told.standing = standing
     }
 
     /// After a failure, the next start merely waits for its peers again.
     private func store(_ mark: SyncMark, in context: any ControllerContext) {
-        storedMark = mark
+        told.mark = mark
         context.write(.ordinary) { store, _ throws(StoreError) in
             try ClusterMemory.keep(mark, in: store)
         } then: { result, context in
@@ -218,75 +317,40 @@ package final class AvailabilityController: Controller {
         }
     }
 
-    // MARK: Results
-
-    private var standingFacts: StandingTracker.Facts {
-        StandingTracker.Facts(
-            isWatching: readiness.isPrepared, lostMembers: current.lostMembers, servesLastKnown: current.servesLastKnown,
-            staleSince: staleSince)
-    }
-
-    /// - Parameter isWritten: `__patina_members` is up to date. Until then no doubt is lifted, because readers still see the old rows.
-    private func publish(isWritten: Bool, in context: any ControllerContext) {
-        let (old, now, heardAt) = (current, context.now, context.heardAt ?? startedAt)
-        var new = Availability()
-        (new.hasSynced, new.isCurrent, new.isReady) = (readiness.hasSynced, readiness.isCurrent, readiness.isReady)
-        new.removal = context.removalProblem
-        if new.removal != nil || context.settings.mutant == .neverReadyAgain { new.isReady = false }
-        new.isCopyCurrent = (readiness.isPrepared || readiness.isStandalone) && !merges.isBehind && new.removal == nil
-        staleSince = new.isCopyCurrent ? nil : staleSince ?? now
-        new.knowsMembers = hadMembers || readiness.isPrepared
-        new.doubtsMembers = isolation.isInDoubt || roster.hasUnheard || !(new.knowsMembers || readiness.isStandalone)
-        (new.lostMembers, new.servesLastKnown) = (isolation.lostMembers, isolation.servesLastKnown(now: now))
-        if !isWritten { new.doubtsMembers = new.doubtsMembers || old.doubtsMembers }
-        (new.isIsolated, new.isInMinority) = (isolation.isolatedSince != nil, isolation.isInMinority)
-        let hasHeard = context.heardAt != nil
-        let isSilent = !hasHeard || now - heardAt >= context.settings.membership.probePeriod * IsolationDetector.silentPeriods
-        let isMissingPeers = roster.expected > 0 || (!hasHeard && expectsOthers && !(readiness.isFirst && readiness.isCurrent))
-        new.lastContact = isSilent && isMissingPeers ? heardAt : isolation.isolatedSince.map { min($0, heardAt) }
-        current = new
-        if new != old { context.emit(.publish(new)) }
-        if new.removal == nil { log(from: old, to: new, in: context) }
-    }
-
-    private func log(from old: Availability, to new: Availability, in context: any ControllerContext) {
-        if old.hasSynced, !new.hasSynced { context.log(.info, "not synced with this cluster yet: \(Self.unsyncedEffect)") }
-        if !hasLoggedCatchUp, readiness.hasCaughtUp, !readiness.isStandalone {
-            hasLoggedCatchUp = true
-            context.log(.info, "caught up with the cluster")
-        }
-        if !old.isReady, new.isReady, !readiness.isStandalone, !readiness.hasCaughtUp {
-            context.log(.info, "no other member was found; continuing with the local data")
-        }
-        if !hasLoggedSchema, !isSchemaShared, readiness.isPrepared, !new.isReady, deferredVersions() > 0 {
-            hasLoggedSchema = true
+    private func log(in context: any ControllerContext) {
+        let (before, problem) = (told.isolation, members.problem(now: context.now))
+        told.isolation = problem
+        guard view.phase != .removed else { return }
+        if !told.ofSchemaFiles, !context.isSchemaShared, readiness.isPrepared, !view.isReady, deferredVersions() > 0 {
+            told.ofSchemaFiles = true
             context.log(.warning, "not ready: transactions from other nodes wait for tables or columns that this node's schema files lack")
         }
-        if let problem = Self.problem(new), problem != Self.problem(old) { context.log(.warning, problem) }
-        guard old.isIsolated, !new.isIsolated else { return }
-        let isBack = !new.isInMinority
+        guard problem != before else { return }
+        if let problem { return context.log(.warning, problem) }
+        let isBack = !members.isolation.isInMinority
         context.log(
             .notice, isBack ? "no longer isolated: most members are reachable again" : "accepted the loss of the members that are down")
     }
 
-    package func symptoms(in context: any ControllerContext) -> [Symptom] { symptoms }
-
-    /// The health problem of an isolated node.
-    package var symptoms: [Symptom] { Self.problem(current).map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [] }
-
-    private static func problem(_ availability: Availability) -> String? {
-        guard availability.isIsolated else { return nil }
-        let effect = availability.servesLastKnown ? "keeps its last known instances" : "gets errors from DNS and the Consul API"
-        return "this node lost most members at once and may be isolated, so a service that has no healthy instance left \(effect): check "
-            + "UDP connectivity to the other hosts"
+    package func symptoms(in context: any ControllerContext) -> [Symptom] {
+        let unreachable = context.node.unreachablePeers.filter { context.now - $0.since >= Self.unreachableTime }
+        return (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
+            + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)
     }
+}
 
-    private static let unsyncedEffect = "DNS and the Consul API return errors, and templates wait"
+extension MemberHealth {
+    fileprivate var hasLeft: Bool { departure?.state == .left }
+}
 
-    /// What a node that finds no peer does not do meanwhile; nil if it does everything.
-    package var restriction: String? {
-        guard !readiness.isReady else { return readiness.hasSynced ? nil : "until a member responds, \(Self.unsyncedEffect)" }
-        let effect = readiness.hasSynced ? "" : ", \(Self.unsyncedEffect)"
-        return "until a member responds, /v1/ready returns 503\(effect) (see gossip.strict_readiness)"
+extension Node {
+    /// Every deferred version follows a missing one of a writer that is gone.
+    fileprivate var defersOnlyAfterLosses: Bool {
+        // The schema stands still during a snapshot transfer, so versions are deferred although their DDL has arrived.
+        guard !hasUnfinishedSnapshot else { return false }
+        return ledger.scattered.allSatisfy { actor in
+            guard let entry = ledger[actor], let first = entry.deferred.min else { return true }
+            return first - 1 > entry.contiguous && member(actor)?.state.isPresent != true
+        }
     }
 }

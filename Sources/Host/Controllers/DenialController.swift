@@ -20,7 +20,7 @@ final class DenialController: Controller {
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .started, .review, .readinessChanged, .notified(.clusterIdentityChanged): break
+        case .started, .review, .viewChanged, .notified(.clusterIdentityChanged): break
         case .notified(.removal(.removedFromCluster(let removal))): reports.notice = removal
         default: return
         }
@@ -63,7 +63,7 @@ final class DenialController: Controller {
             keys: context.node.configuration.attributes.keyIDs, identity: context.node.clusterIdentity, reports: reports)
         let (status, isDue) = (keeper.status, context.now >= retryAt)
         // Until the node has caught up, its peers probably have the missing records.
-        let reinstates = isDue && !status.missing.isEmpty && context.readiness.isCurrent && context.removalProblem == nil
+        let reinstates = isDue && !status.missing.isEmpty && context.view.mayRepair
         guard !isWriting, facts != given || reinstates || (isDue && status.failure != nil) else { return }
         isWriting = true
         context.write(.urgent) { [keeper] (store, versions) throws(StoreError) -> Bool in

@@ -34,7 +34,7 @@ final class DropPurgeController: Controller {
         case .schemaChanged(let summary):
             (digest, firstExpiry) = (summary.health.digest, summary.firstExpiry)
             // A host that is syncing for the first time receives the whole history.
-            if let known = purgedReverts, context.readiness.hasSynced {
+            if let known = purgedReverts, context.view.mayAnswer {
                 for id in summary.purgedReverts where !known.contains(id) { report(purgedRevert: id, in: context) }
             }
             purgedReverts = summary.purgedReverts
@@ -82,7 +82,7 @@ final class DropPurgeController: Controller {
         let (members, removals) = (context.hostStates().map(\.member.member), context.records(of: .removal).compactMap { HostRemoval($0) })
         let forgotten = missing.update(&register.history.known, members: members, removals: removals, now: context.now)
         let gate = SchemaChangeGate(
-            hasSynced: context.readiness.hasSynced, isCurrent: context.readiness.hasReceivedAll, digest: digest,
+            view: context.view, digest: digest,
             peers: context.schemaPeers() + forgotten.map { SchemaChangeGate.Peer(name: "\($0)", isPresent: false) })
         awaited = gate.hasMajority ? [] : forgotten
         if lacksMajority == gate.hasMajority {

@@ -16,20 +16,19 @@ extension Symptom {
 ///
 /// The allocator saves its file under its lock, so it is only called in blocking jobs, one at a time.
 package final class IdentityController: Controller {
-    /// The interval of reviews, and the shorter one until the node is current.
+    /// The interval of reviews, and the shorter one while a claim waits to be published.
     private static let (interval, retryInterval) = (Duration.seconds(2), Duration.milliseconds(200))
-    /// How long the node waits for a peer before it uses its ranges.
-    private static let peerTimeout = Duration.seconds(3)
     /// The most problems that are reported.
     private static let problemLimit = 5
 
     /// What the allocator is told.
     private struct Facts: Equatable, Sendable {
         var published: [IdentityRange]
-        var otherNodes: [ActorID]
+        var rivals: [IdentityRival]
         var loss: DatabasePast.Loss?
-        /// The wait for a peer is over.
+        /// The wait for the peers is over.
         var isUsable: Bool
+        var isVerified: Bool
     }
 
     private let allocator: IdentityAllocator
@@ -40,7 +39,10 @@ package final class IdentityController: Controller {
     private var given: Facts?
     private var givenRevision = 0
     private var ownRanges: [IdentityRange] = []
-    private var peerDeadline = Instant.zero
+    /// The number of claimed values of each width at the start. A restart clears the problem of scarce values until another range is claimed.
+    private var initialSizes: [Int64]?
+    private var scarce: [IdentityWidth] = []
+    private var publicationFailure: StoreError?
     /// Files that were rolled back look like those of any restart. Only a peer that returns the lost writes shows the difference.
     private var watchesForLoss = true
     /// The ranges were retired at the start, so a loss matters only if an earlier process has already written without those versions.
@@ -49,7 +51,7 @@ package final class IdentityController: Controller {
     private var isBusy = false
     private var isPublishing = false
     private var nextAttempt: Instant?
-    private var knownOverlaps: Set<IdentityRange> = []
+    private var knownOverlaps: Set<[ActorID: IdentityRange.Name]> = []
     private var problems: [Symptom] = []
 
     /// - Parameters:
@@ -65,25 +67,36 @@ package final class IdentityController: Controller {
 
     package func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .started: (peerDeadline, watchesForLoss) = (context.now + Self.peerTimeout, context.settings.mutant != .rangesTrusted)
-        case .review, .timer, .readinessChanged: review(in: context)
+        case .started: watchesForLoss = context.settings.mutant != .rangesTrusted
+        case .review, .timer, .viewChanged, .membersChanged: review(in: context)
         default: break
         }
     }
 
-    package func symptoms(in context: any ControllerContext) -> [Symptom] { problems }
+    package func symptoms(in context: any ControllerContext) -> [Symptom] {
+        var all = problems
+        for width in scarce {
+            let text = "the \(width.typeName) identity values are running out, after which inserts fail: change such keys to bigint or uuid"
+            all.append(Symptom(.other, text, about: "scarce \(width.typeName)"))
+        }
+        if let publicationFailure, case .statementRefused = publicationFailure {
+            let text = "this host cannot publish its identity ranges, so another host may choose the same: \(publicationFailure)"
+            all.append(Symptom(.other, text, about: "unpublished ranges"))
+        }
+        return all
+    }
 
     // MARK: The allocator
 
     private func review(in context: any ControllerContext) {
-        context.wake(self, at: context.now + (context.readiness.isCurrent ? Self.interval : Self.retryInterval))
+        context.wake(self, at: context.now + Self.interval)
         guard !isBusy else { return }
         let (facts, revision) = (facts(in: context), allocator.revision.load(ordering: .acquiring))
         guard facts != given || revision != givenRevision else { return publish(in: context) }
         let isFirst = given == nil
         (isBusy, given, givenRevision) = (true, facts, revision)
         context.runBlocking { [allocator, past, opened, watchesForLoss, hasReportedRepetition] in
-            allocator.update(otherNodes: facts.otherNodes)
+            allocator.update(rivals: facts.rivals)
             allocator.update(published: facts.published)
             var retirement: IdentityAllocator.Retirement?
             if isFirst, watchesForLoss { retirement = allocator.reviewSavedRanges(against: past) }
@@ -91,11 +104,13 @@ package final class IdentityController: Controller {
             let mustReport = !hasReportedRepetition && facts.loss.map(allocator.isTooLate) == true
             if let loss = facts.loss, !mustReport { retirement = allocator.retireRanges(after: loss, at: past.floor) }
             // Even a node that knows of its restore waits, because a peer may have claims that it has lost.
+            allocator.setVerified(facts.isVerified)
             if facts.isUsable { allocator.isUsable.store(!mustReport, ordering: .releasing) }
             if isFirst { opened() }
-            return (own: allocator.ownRanges, retirement: retirement, mustReport: mustReport)
+            return (own: allocator.ownRanges, retirement: retirement, mustReport: mustReport, scarce: allocator.scarceWidths)
         } then: { [self] result, context in
             (isBusy, ownRanges) = (false, result.own)
+            noteScarcity(of: result.scarce, among: facts.published)
             if result.mustReport {
                 reportRepetition(in: context)
                 given?.loss = nil
@@ -115,13 +130,34 @@ package final class IdentityController: Controller {
             }
             decoded = (records, ranges)
         }
-        let others = (node.members.map(\.record) + node.unheardMembers).map(\.actor).filter { $0 != own && $0 != .unmet }
+        let members = node.members + node.unheardMembers.map { Member(record: $0, incarnation: 0, state: .down) }
+        let rivals = members.compactMap { member -> IdentityRival? in
+            guard ![own, .unmet].contains(member.record.actor), member.state.isPresent || !member.attributes.isEphemeral else { return nil }
+            var rival = IdentityRival(member.record.actor)
+            (rival.isPresent, rival.features) = (member.state.isPresent, member.attributes.features)
+            return rival
+        }
         // The first job decides whether there is anything to wait for.
-        let isUsable = given != nil && (given?.isUsable == true || context.readiness.isCurrent || context.now >= peerDeadline)
-        let known = allocator.previousVersions?.retiredAt ?? 0
-        var loss = isUsable && watchesForLoss ? node.ledger[own].flatMap { past.loss($0, above: known) } : nil
+        let isUsable = given != nil && context.view.wait == .nothing
+        var loss: DatabasePast.Loss?
+        if isUsable, watchesForLoss {
+            let entry = node.ledger[own] ?? LedgerEntry()
+            var unapplied = entry.deferred
+            unapplied.insert(node.withheldVersions[own] ?? IntervalSet())
+            loss = past.loss(entry, unapplied: unapplied, above: allocator.previousVersions?.retiredAt ?? 0)
+        }
         if wasRestored, loss == .recovered { loss = nil }
-        return Facts(published: decoded.ranges, otherNodes: others, loss: loss, isUsable: isUsable)
+        let isVerified =
+            given?.isVerified == true || context.view.hasCaughtUp && context.view.wait == .nothing
+            || context.settings.mutant == .rangesUsedAfterWait
+        return Facts(published: decoded.ranges, rivals: rivals, loss: loss, isUsable: isUsable, isVerified: isVerified)
+    }
+
+    private func noteScarcity(of widths: [IdentityWidth], among published: [IdentityRange]) {
+        let sizes = IdentityWidth.allCases.map { width in published.lazy.filter { $0.width == width }.reduce(0) { $0 &+ $1.size } }
+        let initial = initialSizes ?? sizes
+        initialSizes = initial
+        scarce = IdentityWidth.allCases.indices.filter { sizes[$0] > initial[$0] }.map { IdentityWidth.allCases[$0] }.filter(widths.contains)
     }
 
     private func retired(_ retirement: IdentityAllocator.Retirement, in context: any ControllerContext) {
@@ -144,10 +180,9 @@ package final class IdentityController: Controller {
 
     /// An overlap that was settled before the start is not reported again, so a restart clears the problem.
     private func reportOverlaps(with published: [IdentityRange], isFirst: Bool, in context: any ControllerContext) {
-        for var other in published where ownRanges.contains(where: other.overlaps) {
-            let wasSettled = isFirst && published.contains { $0.isRetired && $0.width == other.width && $0.number == other.number }
-            other.isRetired = false
-            guard knownOverlaps.insert(other).inserted, !wasSettled else { continue }
+        for other in published where ownRanges.contains(where: other.overlaps) {
+            let wasSettled = isFirst && published.contains { $0.isRetired && $0.width == other.width && $0.span.overlaps(other.span) }
+            guard knownOverlaps.insert([other.node: other.name]).inserted, !wasSettled else { continue }
             report(
                 "this node and node \(other.node) both claimed the \(other.width.typeName) identity values \(other.values.lowerBound) to "
                     + "\(other.values.upperBound), so the ranges overlap and rows that got the same key have been merged. One of the "
@@ -185,7 +220,8 @@ package final class IdentityController: Controller {
             versions.chunks = try store.changeClusterRecords([.put(record)]).chunks
         } then: { [self] result, context in
             isPublishing = false
-            if case .failure = result { nextAttempt = context.now + Self.interval }
+            publicationFailure = nil
+            if case .failure(let error) = result { (nextAttempt, publicationFailure) = (context.now + Self.interval, error) }
         }
     }
 }

@@ -13,16 +13,18 @@ final class KeyPurgeController: Controller {
     private var random: Random
     private var lateArrival: (symptom: Symptom, until: Instant)?
     private var isInspecting = false
+    private var hasSyncedWithPeers: Bool
 
-    init(random: Random) { self.random = random }
+    init(random: Random, hadSynced: Bool) { (self.random, hasSyncedWithPeers) = (random, hadSynced) }
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
         case .started: schedulePass(in: context)
         case .timer:
             // A node that was away may still have the mark of a key that has been written since.
-            guard context.readiness.isReady, context.removalProblem == nil else { return schedulePass(in: context) }
+            guard context.view.mayDestroy, context.view.isReady else { return schedulePass(in: context) }
             purge(transactions: Self.transactionLimit, in: context)
+        case .viewChanged: hasSyncedWithPeers = hasSyncedWithPeers || [.peers, .witness].contains(context.view.evidence)
         case .mergesLate(let age): if age > context.settings.keyRetention / 2 { report(lateBy: age, in: context) }
         default: break
         }
@@ -58,7 +60,7 @@ final class KeyPurgeController: Controller {
 
     /// Old versions are normal for a host that is syncing for the first time. The problem lasts 3 days with the usual retention.
     private func report(lateBy age: Duration, in context: any ControllerContext) {
-        guard !isInspecting, case .cluster = context.readiness.mark else { return }
+        guard !isInspecting, hasSyncedWithPeers else { return }
         let until = context.now + max(context.settings.keyRetention / 10, Self.shortestProblem)
         guard symptoms(in: context).isEmpty else {
             lateArrival?.until = until

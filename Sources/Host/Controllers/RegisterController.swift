@@ -15,7 +15,7 @@ package final class RegisterController: Controller {
         switch input {
         case .started:
             context.wake(self, at: context.now + Self.reviewInterval)
-            if let problem = context.removalProblem { context.log(.error, problem) }
+            if let problem = context.view.removal { context.log(.error, problem) }
             // An earlier release did not record this, and the protocol may never hear of these members again.
             for host in context.hostStates().map(\.member.member) where host.state != .left {
                 history.known.note(isExpected: true, of: host.record.actor)
@@ -62,7 +62,7 @@ package final class RegisterController: Controller {
                 context.log(.notice, "member was replaced by one with its name", metadata)
             case .expired: context.log(.info, "member was forgotten", metadata)
             }
-        case .removedFromCluster: if let problem = context.removalProblem { context.log(.error, problem) }
+        case .removedFromCluster: if let problem = context.view.removal { context.log(.error, problem) }
         case .versionsLost(let writer, let versions):
             let new = history.known.note(lost: versions, of: writer)
             guard let first = new.min, let last = new.max else { return }

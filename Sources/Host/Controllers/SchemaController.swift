@@ -13,10 +13,10 @@ package final class SchemaController: Controller {
     private static let retryDelay = Duration.seconds(10)
 
     /// Nil until the writer's first turn.
-    package private(set) var summary: SchemaSummary?
+    package internal(set) var summary: SchemaSummary?
     private let isEnabled: Bool
     /// The node had never synced when it started.
-    private var isNewHost: Bool?
+    private var isNewHost = true
     private var hasAppliedFiles: Bool
     /// The files are a `SchemaSeed`, so their tables do not exist until the schema is seeded.
     private var areFilesSeed = false
@@ -41,7 +41,7 @@ package final class SchemaController: Controller {
     var delaysReadiness: Bool {
         guard isEnabled else { return false }
         guard let summary, !isWorking else { return true }
-        return summary.isShared ? isNewHost == true && summary.isChanging : !hasAppliedFiles || areFilesSeed
+        return summary.isShared ? isNewHost && summary.isChanging : !hasAppliedFiles || areFilesSeed
     }
 
     // MARK: Inputs
@@ -52,24 +52,22 @@ package final class SchemaController: Controller {
             // A store follows its cluster's shared schema whatever the configuration says, but must not change it unchecked.
             refuse("set db.schema = \"shared\" on this host, and restart the agent", in: context)
         case .started:
-            noteLag(in: context)
+            isNewHost = !context.view.mayAnswer
             note(.unknown, in: context)
-            if !context.readiness.isStandalone { note(expressions: .unknown, in: context) }
+            if context.view.evidence != .noPeers { note(expressions: .unknown, in: context) }
+            review(in: context)
         case .schemaChanged(let summary):
             take(summary, in: context)
             if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
         case .schemaFilesApplied: (hasAppliedFiles, areFilesSeed, failure) = (true, false, nil)
         case .membersChanged, .review: if isEnabled { context.wake(self, at: context.now + Self.memberDelay) }
         // At once, so that a client that has seen the node ready can change the schema.
-        case .readinessChanged, .timer:
-            isNewHost = isNewHost ?? !context.readiness.hasSynced
-            if isEnabled { review(in: context) }
+        case .viewChanged, .timer: if isEnabled { review(in: context) }
         default: break
         }
     }
 
     private func take(_ new: SchemaSummary, in context: any ControllerContext) {
-        summary = new
         let failed = new.pending.filter { $0.failure != nil }
         let unlogged = failed.filter { !loggedFailures.contains($0) }
         for table in unlogged {
@@ -83,14 +81,12 @@ package final class SchemaController: Controller {
     // MARK: Decisions
 
     private func review(in context: any ControllerContext) {
-        let (summary, readiness) = (summary ?? SchemaSummary(), context.readiness)
-        let gate = SchemaChangeGate(
-            hasSynced: readiness.hasSynced, isCurrent: readiness.isCurrent, isSeeded: summary.isShared, digest: summary.health.digest,
-            peers: context.schemaPeers())
-        let reason = context.removalProblem == nil ? gate.refusal : "this host was removed from the cluster: change the schema on a member"
+        let (summary, view) = (summary ?? SchemaSummary(), context.view)
+        let gate = SchemaChangeGate(view: view, isSeeded: summary.isShared, digest: summary.health.digest, peers: context.schemaPeers())
+        let reason = gate.refusal
         note(context.settings.mutant == .migrationsSplit ? .lacking : gate.migrationSupport, in: context)
         note(expressions: gate.support(for: .storedExpressions), in: context)
-        let isReadyToSeed = !summary.isShared && readiness.hasSynced && readiness.isCurrent
+        let isReadyToSeed = !summary.isShared && view.mayAnswer && view.mayRepair
         if isReadyToSeed, !isWorking, context.now >= retryAt ?? context.now,
             !hasAppliedFiles || (reason == nil && failure?.subject != Symptom.schemaFilesSubject)
         {
@@ -105,7 +101,7 @@ package final class SchemaController: Controller {
     }
 
     private func noteLag(in context: any ControllerContext) {
-        let lags = !context.readiness.isReady && !context.readiness.isStandalone && context.settings.mutant != .lagIgnored
+        let lags = !context.view.mayMigrate && context.settings.mutant != .lagIgnored
         guard lags != isBehind else { return }
         isBehind = lags
         context.write(.urgent) { store, _ in store.isBehindPeers = lags }
@@ -221,12 +217,11 @@ extension Symptom {
 extension ControllerContext {
     /// The other hosts that are expected to be, or to become again, members.
     func schemaPeers() -> [SchemaChangeGate.Peer] {
-        let (hosts, node) = (hostStates(), node)
-        let taken = Set(hosts.map(\.member.member).filter(\.state.isPresent).map(\.record.address))
-        return zip(hosts, HostVerdict.of(hosts)).compactMap { host, verdict in
+        let node = node
+        return hostStates().compactMap { host in
             let (member, actor) = (host.member.member, host.member.member.record.actor)
             // A host that has left gracefully may only be restarting, with its old configuration.
-            let mayReturn = verdict != .replaced && !member.attributes.isEphemeral && !taken.contains(member.record.address)
+            let mayReturn = !host.isReplaced && !member.attributes.isEphemeral
             guard actor != node.configuration.actor, member.state.isPresent || mayReturn else { return nil }
             return SchemaChangeGate.Peer(
                 name: member.attributes.host.map { "\($0) at \(member.record.address)" } ?? "\(member.record.address)",

@@ -7,18 +7,31 @@ package protocol TokenSink: Sendable {
     /// - Returns: a summary of the changes; nil if there are none.
     func take(_ records: [ClusterRecord]) -> String?
 
-    /// While the host may still lack tokens that its cluster has, an unknown token is not yet an invalid one.
-    func setComplete(_ isComplete: Bool)
+    func take(_ state: TokenState)
 }
 
-/// Keeps a `TokenSink` up to date with the cluster's records, and tells it whether they are complete.
+/// How far a host can vouch for the cluster's tokens that it has.
+package enum TokenState: Comparable, Sendable {
+    /// It may have missed a revocation, so requests with such tokens wait.
+    case delayed
+    /// It may still lack tokens that its cluster has, so an unknown token is not yet an invalid one.
+    case incomplete
+    case complete
+}
+
+/// Keeps a `TokenSink` up to date with the cluster's records, and tells it how far they can be trusted.
 package final class TokenController: Controller {
     private struct Facts: Equatable, Sendable {
         var records: [ClusterRecord]
-        var isComplete: Bool
+        var state: TokenState
     }
 
+    /// The most revocations that are in force before they are stored.
+    private static let arrivedLimit = 1_024
+
     private let sink: any TokenSink
+    /// Revocations that have arrived. They take effect at once, because a long write may keep the store from merging them.
+    private var arrived: [ClusterRecord] = []
     private let loaded: @Sendable () -> Void
     private var given: Facts?
     private var isGiving = false
@@ -28,22 +41,30 @@ package final class TokenController: Controller {
 
     package func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .review, .readinessChanged: update(in: context)
+        case .review, .viewChanged: update(in: context)
+        case .notified(.recordsArrived(let chunk)):
+            let endings = DenialRecords.records(in: chunk).filter { $0.kind == .token && $0.key.hasPrefix("revoked/") }
+            arrived = (arrived + endings).suffix(Self.arrivedLimit)
+            update(in: context)
         default: break
         }
     }
 
     /// The host learns of records before its node learns of their version, so it has them all when it is current.
     private func update(in context: any ControllerContext) {
-        var facts = Facts(records: context.records(of: .token), isComplete: context.readiness.hasSynced && context.readiness.isCurrent)
+        let (view, stored) = (context.view, context.records(of: .token))
+        arrived.removeAll(where: stored.contains)
+        let isComplete = view.mayAnswer && (view.mayRepair || view.phase == .removed)
+        let state: TokenState = view.delaysWrites(toBuiltInTables: false) ? .delayed : isComplete ? .complete : .incomplete
+        var facts = Facts(records: stored + arrived, state: state)
         if context.settings.mutant == .revocationsIgnored { facts.records.removeAll { $0.key.hasPrefix("revoked/") } }
         guard !isGiving, facts != given else { return }
-        let isFirst = given == nil
+        let (isFirst, previous) = (given == nil, given?.state ?? .complete)
         (isGiving, given) = (true, facts)
         context.runBlocking { [sink, loaded, facts] () -> String? in
-            if !facts.isComplete { sink.setComplete(false) }
+            if facts.state < previous { sink.take(facts.state) }
             let changes = sink.take(facts.records)
-            sink.setComplete(facts.isComplete)
+            sink.take(facts.state)
             loaded()
             return changes
         } then: { [self] changes, context in

@@ -3,11 +3,11 @@ import PatinaStore
 
 /// The health problems of hosts that are down.
 extension Symptom {
-    /// One symptom for each host with the verdict `down`, most recent first.
+    /// One symptom for each host with the fate `down`, most recent first.
     ///
     /// - Parameter wall: milliseconds since 1970.
     static func down(among hosts: [HostReport], wall: Int64) -> [Symptom] {
-        let down = zip(hosts, HostVerdict.of(hosts)).filter { $0.1 == .down }.map(\.0.member)
+        let down = hosts.filter { $0.fate == .down }.map(\.member)
             .sorted { ($1.since ?? 0, $0.member.record.actor) < ($0.since ?? 0, $1.member.record.actor) }
         let symptoms = down.map { report -> Symptom in
             let record = report.member.record
@@ -19,5 +19,11 @@ extension Symptom {
                 about: "\(record.actor)", age: .milliseconds(max(0, wall - (report.since ?? wall))))
         }
         return limited(symptoms, more: "more members are down")
+    }
+
+    static func unreachable(_ member: Member) -> Symptom {
+        let (record, name) = (member.record, member.attributes.host ?? "the member \(member.record.actor)")
+        let text = "this host cannot reach \(name) at \(record.address), although others can: check UDP connectivity between the two hosts"
+        return Symptom(.cutOff, text, about: "link to \(record.actor)")
     }
 }

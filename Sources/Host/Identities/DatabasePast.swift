@@ -14,6 +14,8 @@ package struct DatabasePast: Sendable {
     package var lineage: UInt64 = 0
     /// The process uses the version numbers above this one. It differs between two starts from the same files.
     package var floor: UInt64 = 0
+    /// The actor has written nothing, and the database has never synced.
+    package var isNewActor = false
     /// The node's own versions at the start.
     var versions = IntervalSet()
 
@@ -26,9 +28,12 @@ package struct DatabasePast: Sendable {
 
     /// - Parameters:
     ///   - entry: the node's own versions now.
+    ///   - unapplied: further ones that have arrived.
     ///   - known: the loss of versions up to this one has been handled.
-    func loss(_ entry: LedgerEntry, above known: UInt64) -> Loss? {
-        if let first = entry.complete.subtracting(versions).subtracting(IntervalSet(0...known)).min, first <= floor {
+    func loss(_ entry: LedgerEntry, unapplied: IntervalSet = IntervalSet(), above known: UInt64) -> Loss? {
+        var arrived = entry.complete
+        arrived.insert(unapplied)
+        if let first = arrived.subtracting(versions).subtracting(IntervalSet(0...known)).min, first <= floor {
             return first < versions.max ?? 0 ? .writtenOver : .recovered
         }
         // After a start with a wrong clock, the lost versions may lie above those of this process, which has no long gaps of its own.

@@ -70,6 +70,12 @@ package final class IdentityAllocator: Sendable {
 
     private struct State {
         var ranges: IdentityRanges
+        var lineage: UInt64
+        /// The node has stopped waiting for its peers, and has neither caught up nor retired its ranges since.
+        var isUnverified = false
+        var hasRetired = false
+        /// The start of the range that the probes of each width have assumed, while none is claimed. Never iterated.
+        var plans: [IdentityWidth: (from: Int64, start: Int64?)] = [:]
         var counters: [String: Counter] = [:]
         var savedRanges: [IdentityRange] = []
         var uses = 0
@@ -80,11 +86,29 @@ package final class IdentityAllocator: Sendable {
         /// This process has handed out values that an earlier start from the same files may have handed out too.
         var mayHaveRepeated = false
         var versions: VersionCount?
+        /// The node has had peers without having bootstrap addresses. It stays the founder when it gets some.
+        var hasFounded = false
         /// The counters of the transaction that is committing. It holds the writer, so there is only one.
         var committing: [PendingCounter] = []
 
-        mutating func noteIssued(_ value: Int64, _ width: IdentityWidth) {
-            if !mayHaveRepeated { mayHaveRepeated = !ranges.randomClaims.contains { $0.width == width && $0.values.contains(value) } }
+        mutating func noteIssued(_ width: IdentityWidth) { mayHaveRepeated = mayHaveRepeated || ranges.isPredictable(width) }
+
+        mutating func retireRanges(at floor: UInt64) {
+            for index in ranges.own.indices { ranges.own[index].isRetired = true }
+            (ranges.hasLostPast, hasRetired, isUnverified) = (true, true, false)
+            (counters, versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
+            generation += 1
+        }
+
+        /// Probes again if another node has taken the range that unused counters were probed for.
+        mutating func reviewPlans() {
+            let isOutdated = IdentityWidth.allCases.contains { width in
+                plans[width].map { ranges.range(from: $0.from, width)?.span.lowerBound != $0.start } ?? false
+            }
+            guard isOutdated else { return }
+            // unordered: the result is a dictionary too.
+            (plans, counters) = ([:], counters.filter { !$0.value.isProvisional })
+            generation += 1
         }
 
         func canContinue(from value: Int64, _ width: IdentityWidth) -> Bool { ranges.isGapless || ranges.owns(value, width) }
@@ -94,7 +118,7 @@ package final class IdentityAllocator: Sendable {
     package let isOutdated: Bool
     /// As the previous process saved it.
     package let previousVersions: VersionCount?
-    /// False while the node waits for a peer to tell whether its files are the newest. Statements that may need a value wait too.
+    /// False while the node waits for its peers to tell whether its files are the newest. Statements that may need a value wait too.
     package let isUsable = Atomic(true)
     /// Changes with `ownRanges`, and can be read without the lock.
     let revision = Atomic(0)
@@ -105,15 +129,16 @@ package final class IdentityAllocator: Sendable {
     /// - Parameters:
     ///   - isFounder: whether the node has no bootstrap addresses.
     ///   - lineage: changes when the database is restored or copied.
+    ///   - isNewActor: the node's ID has no past, so `lineage` says nothing about it.
     ///   - salt: differs between two starts from the same files.
     ///   - saved: the text that `save` was last given. It is ignored if it belongs to another node.
     ///   - save: stores a text durably before it returns.
     ///   - rangesChanged: called after `ownRanges` changed. It must not call the allocator.
     package init(
-        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, salt: UInt64 = 0, saved: String? = nil,
+        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, isNewActor: Bool = false, salt: UInt64 = 0, saved: String? = nil,
         save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
     ) {
-        var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, lineage: lineage, salt: salt))
+        var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, salt: salt), lineage: lineage)
         var lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
         if lines.first != Self.header(node)[...] { lines = [] }
         if lines.count >= 2 {
@@ -124,7 +149,10 @@ package final class IdentityAllocator: Sendable {
                 state.counters[String(fields[0])] = Counter(next: next, reserved: next)
             }
         }
-        isOutdated = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0" != "\(Self.lineagePrefix)\(lineage)"
+        let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
+        isOutdated = savedLineage != "\(Self.lineagePrefix)\(lineage)" && !(isNewActor && lines.isEmpty)
+        state.hasFounded = lines.contains(Self.founderLine[...])
+        state.ranges.isFounder = isFounder || state.hasFounded
         let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
         previousVersions = numbers.count == 3 ? VersionCount(retiredAt: numbers[0], floor: numbers[1], count: numbers[2]) : nil
         state.ranges.hasLostPast = previousVersions?.retiredAt ?? 0 > 0
@@ -134,7 +162,7 @@ package final class IdentityAllocator: Sendable {
 
     private static func header(_ node: ActorID) -> String { "patina-identities 1 \(node.hexadecimal)" }
     /// These lines have more than two fields, so that earlier releases do not take them for counters.
-    private static let (lineagePrefix, versionsPrefix) = ("database lineage ", "own versions ")
+    private static let (lineagePrefix, versionsPrefix, founderLine) = ("database lineage ", "own versions ", "founded the cluster")
 
     package var ownRanges: [IdentityRange] { state.withLock { $0.ranges.own } }
     package var allRanges: [IdentityRange] { state.withLock { $0.ranges.own + $0.ranges.foreign } }
@@ -147,6 +175,7 @@ package final class IdentityAllocator: Sendable {
             state.ranges.adopt(published, usable: !state.hasReadRecords)
             state.hasReadRecords = true
             state.ranges.retireOverlapping()
+            state.reviewPlans()
             return state.ranges.own != before
         }
         if changed { noteRanges() }
@@ -220,38 +249,68 @@ package final class IdentityAllocator: Sendable {
     /// - Returns: whether this process may have repeated such values.
     package func retireRanges(at floor: UInt64) -> Bool {
         state.withLock { state in
-            for index in state.ranges.own.indices { state.ranges.own[index].isRetired = true }
-            state.ranges.hasLostPast = true
-            (state.counters, state.versions) = ([:], VersionCount(retiredAt: floor, floor: floor, count: 0))
-            state.generation += 1
+            state.retireRanges(at: floor)
             // After a failure, the next value is saved with the ranges before it is handed out.
             try? store(&state)
             return state.mayHaveRepeated
         }
     }
 
-    /// Tells the allocator which other nodes exist or have existed.
-    package func update(otherNodes: [ActorID]) { state.withLock { $0.ranges.otherNodes = otherNodes } }
+    package func update(rivals: [IdentityRival]) {
+        state.withLock { state in
+            state.ranges.rivals = rivals
+            state.reviewPlans()
+            guard state.ranges.isFounder, !state.hasFounded, !rivals.isEmpty else { return }
+            state.hasFounded = true
+            try? store(&state)
+        }
+    }
+
+    /// A node that has not caught up cannot believe its counters. It gives up its ranges, but only once a statement needs them.
+    package func setVerified(_ isVerified: Bool) {
+        state.withLock { state in
+            state.isUnverified = !isVerified && !state.hasRetired
+            if state.isUnverified { state.generation += 1 }
+        }
+    }
+
+    /// Every use of a counter or a range goes through this.
+    private func withTrustedState<Result>(_ body: (inout State) throws -> Result) rethrows -> Result {
+        try state.withLock { state in
+            // The next value is saved together with the retirement.
+            if state.isUnverified { state.retireRanges(at: max(state.versions?.floor ?? 0, 1)) }
+            return try body(&state)
+        }
+    }
+
+    /// The widths whose values are running out.
+    var scarceWidths: [IdentityWidth] { state.withLock { IdentityWidth.allCases.filter($0.ranges.runsLow) } }
 
     package var generation: Int { state.withLock { $0.generation } }
 
     /// The queries for those sequences whose counters are unknown, for example because the saved state was lost.
     package func probes(for sequences: [some IdentitySequence]) -> [IdentityProbe] {
-        state.withLock { state in
+        guard !sequences.isEmpty else { return [] }
+        return withTrustedState { state in
             sequences.compactMap { state.counters[$0.key]?.needsProbe ?? true ? Self.probe(for: $0, in: &state) : nil }
         }
     }
 
     private static func probe(for sequence: some IdentitySequence, in state: inout State) -> IdentityProbe? {
         guard let owner = sequence.column else { return nil }
-        _ = state.ranges.value(from: sequence.start, sequence.width)
+        // Nothing is claimed yet, because the statement may not need this sequence.
+        var ranges = state.ranges.usable(sequence.width)
+        if let next = state.ranges.range(from: sequence.start, sequence.width), !ranges.contains(next) {
+            state.plans[sequence.width] = (sequence.start, next.span.lowerBound)
+            ranges.insert(next, at: ranges.count { $0.span.lowerBound < next.span.lowerBound })
+        }
         let (table, column) = (quoted(owner.table), quoted(owner.name))
-        let maxima = state.ranges.usable(sequence.width).suffix(32).reversed().map { range -> String in
-            let (first, last) = (range.values.lowerBound, range.values.upperBound)
+        let maxima = ranges.suffix(32).reversed().map { range -> String in
+            let (first, last) = (range.values.lowerBound, state.ranges.reach(of: range))
             let rows = "FROM \(table) WHERE \(column) BETWEEN"
             // Imported keys that fill a range go on in the next ones. The upper half of the type is left out, so that one
             // very large key does not exhaust the sequence.
-            let isFull = "EXISTS (SELECT 1 \(rows) \(last - sequence.width.rangeSize / 16) AND \(last))"
+            let isFull = "EXISTS (SELECT 1 \(rows) \(last - (last - first + 1) / 16) AND \(last))"
             let end = "CASE WHEN \(isFull) THEN \(max(last, sequence.width.maximum / 2)) ELSE \(last) END"
             return "(SELECT max(\(column)) \(rows) \(first) AND \(end)), "
         }
@@ -271,7 +330,7 @@ package final class IdentityAllocator: Sendable {
     }
 
     package func next(_ sequence: some IdentitySequence) throws -> Int64 {
-        try state.withLock { state in
+        try withTrustedState { state in
             var counter = state.counters[sequence.key] ?? Counter(next: sequence.start, reserved: sequence.start)
             // The increment may have changed since the last value.
             let lowest = max(counter.next, counter.last.map { $0 + sequence.increment } ?? 1)
@@ -280,11 +339,11 @@ package final class IdentityAllocator: Sendable {
             let needsSave = value >= counter.reserved || state.ranges.own != state.savedRanges
             counter.isProvisional = false
             if needsSave {
-                let count = min(max(counter.issued, 32), Self.reservationLimit, sequence.width.rangeSize / 16)
+                let count = min(max(counter.issued, 32), Self.reservationLimit, sequence.width.blockSize / 16)
                 counter.reserved = value + min(count * sequence.increment, max(sequence.increment, Self.reservationLimit))
             }
             try replace(counter, for: sequence, in: &state, saves: needsSave)
-            state.noteIssued(value, sequence.width)
+            state.noteIssued(sequence.width)
             return value
         }
     }
@@ -292,7 +351,7 @@ package final class IdentityAllocator: Sendable {
     /// `setval`. The node cannot continue from a value outside its ranges. Such a call usually follows a load of rows, as in a dump,
     /// so the counter moves past the rows that the table then has.
     package func set(_ sequence: some IdentitySequence, to value: Int64, isCalled: Bool) throws {
-        try state.withLock { state in
+        try withTrustedState { state in
             guard state.canContinue(from: value, sequence.width) else {
                 state.counters[sequence.key]?.needsProbe = true
                 state.generation += 1
@@ -309,17 +368,17 @@ package final class IdentityAllocator: Sendable {
 
     /// Whether this node can hand out `value`, now or after claiming its range.
     package func canContinue(_ sequence: some IdentitySequence, from value: Int64) -> Bool {
-        state.withLock { $0.canContinue(from: value, sequence.width) }
+        withTrustedState { $0.canContinue(from: value, sequence.width) }
     }
 
     /// Nil if the sequence belongs to no column.
-    package func probe(for sequence: some IdentitySequence) -> IdentityProbe? { state.withLock { Self.probe(for: sequence, in: &$0) } }
+    package func probe(for sequence: some IdentitySequence) -> IdentityProbe? { withTrustedState { Self.probe(for: sequence, in: &$0) } }
 
     package func next(_ sequence: some IdentitySequence, from pending: inout PendingCounter) throws -> Int64 {
-        let value = try state.withLock { [lowest = pending.value(increment: sequence.increment)] state in
+        let value = try withTrustedState { [lowest = pending.value(increment: sequence.increment)] state in
             guard let value = state.ranges.value(from: lowest, sequence.width) else { throw IdentityError.exhausted }
             do { if state.ranges.own != state.savedRanges { try store(&state) } } catch { throw IdentityError.unsaved(error) }
-            state.noteIssued(value, sequence.width)
+            state.noteIssued(sequence.width)
             return value
         }
         pending = PendingCounter(sequence, at: value, isCalled: true)
@@ -373,7 +432,8 @@ package final class IdentityAllocator: Sendable {
         for pending in state.committing { reserved[pending.sequence.key] = max(reserved[pending.sequence.key] ?? 0, pending.reserved) }
         // unordered: sorted afterwards.
         lines += reserved.map { "\($0.key) \($0.value)" }.sorted()
-        if state.ranges.lineage != 0 { lines.append("\(Self.lineagePrefix)\(state.ranges.lineage)") }
+        if state.lineage != 0 { lines.append("\(Self.lineagePrefix)\(state.lineage)") }
+        if state.hasFounded { lines.append(Self.founderLine) }
         if let versions = state.versions { lines.append("\(Self.versionsPrefix)\(versions.retiredAt) \(versions.floor) \(versions.count)") }
         try save(lines.joined(separator: "\n") + "\n")
         if state.savedRanges != state.ranges.own { noteRanges() }

@@ -36,8 +36,8 @@ package enum ControllerInput {
     case evidenceChanged
     /// The service registry reports on this host's checks.
     case ownChecks(OwnChecks)
-    /// `ReadinessTracker.hasSynced`, `isCurrent` or `isReady` has changed. The new `Availability` is published afterwards.
-    case readinessChanged
+    /// `ControllerContext.view` has changed. It is published afterwards.
+    case viewChanged
     case schemaChanged(SchemaSummary)
     /// An open transaction needs the migration lease. The reply is `HostOutput.Migration.decided`.
     indirect case migrationClaimed(MigrationClaim)
@@ -65,15 +65,16 @@ package protocol ControllerContext: AnyObject {
     /// The records of one of `Host.recordKinds`, as of a whole commit.
     func records(of kind: ClusterRecord.Kind) -> [ClusterRecord]
 
-    var readiness: ReadinessTracker { get }
+    var view: HostView { get }
     /// The bootstrap list names other hosts, or the previous run knew other members.
     var expectsOthers: Bool { get }
     /// Tables of a shared schema are still missing.
     var awaitsSchema: Bool { get }
-    /// Why this host is no longer a member, and how it joins again; nil while it is one.
-    var removalProblem: String? { get }
+    var isSchemaShared: Bool { get }
+    /// The source of `HostView.removal`.
+    var ownRemoval: String? { get }
     var knownHosts: KnownHosts { get }
-    /// All members with their states, ordered by actor ID.
+    /// One record for each member, with its fate, ordered by actor ID. It is made on demand, because it takes O(members).
     func hostStates() -> [HostReport]
 
     func emit(_ output: HostOutput)

@@ -11,10 +11,9 @@ package enum HostOutput {
     case wake(Instant)
     /// Load the rows that have arrived into whatever serves them, and then pass on `ControllerInput.prepared`.
     case prepare
-    case publish(Availability)
+    /// The driver holds or refuses the clients' transactions as the view says. The controllers' own writes and merges still run.
+    case publish(HostView)
     case publishHosts(ServiceHostChanges)
-    /// While true, the clients' transactions wait. The controllers' own writes and merges still run.
-    case delayWrites(Bool)
     indirect case migration(Migration)
     /// `Host.describe` has changed, so the health report should be sent now.
     case report

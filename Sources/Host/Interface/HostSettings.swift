@@ -41,6 +41,7 @@ package struct HostSettings: Sendable {
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations]) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
+        if runsControllers { features.insert(.standings) }
         if runsServices { features.insert(.checkEvidence) }
         return features.subtracting(withheld)
     }

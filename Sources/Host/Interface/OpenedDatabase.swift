@@ -28,7 +28,28 @@ package struct OpenedDatabase: Sendable {
         var past = DatabasePast()
         (past.lineage, past.floor) = (memory?.lineage ?? 0, life?.floor ?? 0)
         past.versions = ledger[actor]?.complete ?? IntervalSet()
+        past.isNewActor = past.versions.isEmpty && memory?.mark == .never
         return past
+    }
+}
+
+/// How a host that has just been set up enters its cluster.
+package enum ImageExit: Sendable { case founding, joining }
+
+extension Store {
+    /// Prepares the database of a host that has just been set up for a cluster. It may come from a machine image, whose other instances have
+    /// the same actor ID. Unless it is a member's already, its next opening gives it a new one, and keeps its rows.
+    ///
+    /// A founder is the only instance that keeps the old ID's last versions.
+    ///
+    /// - Returns: whether the store must be closed and opened again.
+    package func leaveImage(_ exit: ImageExit) throws(StoreError) -> Bool {
+        let database = try OpenedDatabase(self)
+        guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else { return false }
+        // Instances that booted in the same millisecond have used the same numbers since, so the last run's versions are reissued.
+        let lastRun = ledger[actor]?.complete.ranges.last
+        try giveUpIdentity(above: exit == .founding ? lastRun?.upperBound ?? 0 : (lastRun?.lowerBound ?? 1) - 1)
+        return true
     }
 }
 

@@ -4,6 +4,8 @@ import PatinaProtocol
 package struct HostReport: Hashable, Sendable {
     package var member: MemberReport
     package var isSelf = false
+    /// It is not present, and has a successor.
+    package var isReplaced = false
     /// When this node last learned, directly or through gossip, that the member was alive, in milliseconds since 1970. For a member that is
     /// not suspected this is the current time.
     package var lastHeard: Int64?

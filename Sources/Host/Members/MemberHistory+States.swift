@@ -29,6 +29,6 @@ extension MemberHistory {
         for record in node.unheardMembers where known.hosts[record.actor]?.isLeftBehind == true && hosts[record.actor] == nil {
             hosts[record.actor] = HostReport(MemberReport(Member(record: record, incarnation: 0, state: .left)))
         }
-        return hosts.keys.sorted().compactMap { hosts[$0] }
+        return hosts.keys.sorted().compactMap { hosts[$0] }.markingReplaced()
     }
 }

@@ -5,7 +5,7 @@ import PatinaProtocol
 /// - The members of the previous run stay listed until the protocol learns of them, so that their services keep their addresses.
 /// - A new member that takes over the host name of a departed one is listed without it at first. Otherwise it would make its predecessor's
 ///   services look healthy, until it has caught up and removed them.
-package struct MemberRoster {
+struct MemberRoster {
     /// How long a member of the previous run stays suspected while the node has no peer to ask.
     static let unheardTimeout = Duration.seconds(30)
     /// The same after the node has caught up, and so has its peers' member lists.
@@ -62,7 +62,7 @@ package struct MemberRoster {
     // MARK: Results
 
     var hasUnheard: Bool { !unheard.isEmpty }
-    package var hasRemembered: Bool { !remembered.isEmpty }
+    var hasRemembered: Bool { !remembered.isEmpty }
     /// Whether a change is due within seconds.
     var needsClock: Bool { hasUnheard || successors.keys.contains { entries[$0]?.row.state.isPresent == true } }
     /// Whether the attributes of all present members have arrived.

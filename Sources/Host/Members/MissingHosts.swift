@@ -17,11 +17,10 @@ struct MissingHosts {
     ///
     /// - Parameter members: all that the node still lists.
     mutating func update(_ known: inout KnownHosts, members: [Member], removals: [HostRemoval], now: Instant) -> [ActorID] {
-        let (listed, addresses) = (Set(members.map(\.record.actor)), Set(members.filter(\.state.isPresent).map(\.record.address)))
+        let (listed, successors) = (Set(members.map(\.record.actor)), Successors(among: members.filter(\.state.isPresent)))
         var missing: [(ActorID, Instant)] = []
         for host in known.sortedHosts where host.isExpected && !listed.contains(host.record.actor) {
-            // An equal name alone proves nothing, because several hosts may have the same one.
-            let isReplaced = replaced.contains(host.record.actor) || addresses.contains(host.record.address)
+            let isReplaced = replaced.contains(host.record.actor) || successors.replace(host.record.address, named: host.name)
             if isReplaced || host.isEphemeral || host.isLeftBehind || removals.contains(where: { $0.covers(host.record) }) {
                 known.note(isExpected: false, of: host.record.actor)
             } else {

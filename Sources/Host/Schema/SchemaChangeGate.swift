@@ -18,9 +18,7 @@ struct SchemaChangeGate {
     /// The most hosts that a refusal names.
     private static let namedLimit = 10
 
-    var hasSynced = true
-    /// The node has received what its peers had when it started.
-    var isCurrent = true
+    var view = HostView()
     var isSeeded = true
     /// `SchemaHealth.digest` of this node.
     var digest: UInt64 = 0
@@ -28,7 +26,8 @@ struct SchemaChangeGate {
 
     /// Why DDL is refused, and how to fix that; nil if it is accepted.
     var refusal: String? {
-        guard hasSynced, isCurrent || isSeeded else {
+        guard view.mayWrite else { return "this host was removed from the cluster: change the schema on a member" }
+        guard view.mayAnswer, view.mayRepair || isSeeded else {
             return "this host has not synced with its cluster yet, so it does not know the schema: retry later, or use another host"
         }
         let unable = peers.filter { !canFollow($0) }
@@ -52,7 +51,7 @@ struct SchemaChangeGate {
     /// that a host that never returns does not keep the tables for ever.
     var retentionsBeforePurge: Int? {
         let reports = peers.filter(\.isPresent).map(\.report?.schema)
-        guard hasSynced, isCurrent, hasMajority, reports.allSatisfy({ $0?.digest == digest && $0?.lacksMajority == false })
+        guard view.mayDestroy, hasMajority, reports.allSatisfy({ $0?.digest == digest && $0?.lacksMajority == false })
         else { return nil }
         return reports.count == peers.count ? 1 : 2
     }

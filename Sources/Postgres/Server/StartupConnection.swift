@@ -30,6 +30,7 @@ final class StartupConnection {
     private var socket: ClientSocket
     private let endpoint: PostgresEndpoint
     private let passwords: PasswordCheck
+    private let loop: EventLoop
     private let ended: (StartupConnection, Ending) -> Void
     private var machine: StartupMachine
     private var request: StartupRequest?
@@ -37,12 +38,15 @@ final class StartupConnection {
     private var deadline: Deadline?
     private var hasReceived = false
     private var isInHandshake = false
+    /// The client's proof is right, and waits for `TokenBearer.delay`.
+    private var isDelayed = false
 
     init(
         _ descriptor: CInt, _ endpoint: PostgresEndpoint, _ passwords: PasswordCheck, on loop: EventLoop,
         ended: @escaping (StartupConnection, Ending) -> Void
     ) throws(SystemError) {
         (socket, self.endpoint, self.passwords, self.ended) = (ClientSocket(descriptor: descriptor), endpoint, passwords, ended)
+        self.loop = loop
         machine = StartupMachine(tls: endpoint.identity == nil ? .unavailable : endpoint.requiresTLS ? .required : .optional)
         watch = try loop.watch(descriptor, for: .readable) { [self] _ in advance() }
         deadline = loop.schedule(after: PostgresLimits.startupTimeout) { [weak self] in self?.close() }
@@ -79,6 +83,8 @@ final class StartupConnection {
             while watch != nil, !isInHandshake || shakeHands() {
                 guard let count = socket.receive(into: buffer) else { return close() }
                 guard count > 0 else { return }
+                // A client sends nothing before the answer to its proof.
+                guard !isDelayed else { return close() }
                 machine.receive(buffer[..<count])
                 handleEvents()
             }
@@ -118,18 +124,27 @@ final class StartupConnection {
                 } else {
                     machine.challenge(passwords.challenge(for: request.user))
                 }
-            case .proof(let proof, let authMessage):
-                guard let request else { return close() }
-                if let (principal, signature) = passwords.verify(proof, of: request.user, authMessage: authMessage) {
-                    return admit(request, as: principal, signature: signature)
-                }
-                machine.refuse(
-                    PostgresError(
-                        "28P01", "password authentication failed for user \"\(request.user)\"",
-                        hint: "The user is the name of a token, and the password is the whole token."))
-                end(.closed(.denied))
+            case .proof(let proof, let authMessage): return check(proof, authMessage: authMessage)
             }
         }
+    }
+
+    private func check(_ proof: [UInt8], authMessage: [UInt8]) {
+        guard watch != nil, let request else { return close() }
+        guard let (principal, signature) = passwords.verify(proof, of: request.user, authMessage: authMessage) else {
+            machine.refuse(
+                PostgresError(
+                    "28P01", "password authentication failed for user \"\(request.user)\"",
+                    hint: "The user is the name of a token, and the password is the whole token."))
+            return end(.closed(.denied))
+        }
+        // It is only used on the loop.
+        nonisolated(unsafe) let connection = self
+        let resume: @Sendable () -> Void = { [loop] in loop.execute { connection.check(proof, authMessage: authMessage) } }
+        guard case .named(let bearer) = principal, bearer.delay(resume) else { return admit(request, as: principal, signature: signature) }
+        // The delay has a limit of its own.
+        deadline?.cancel()
+        isDelayed = true
     }
 
     private func admit(_ request: StartupRequest, as principal: Principal, signature: [UInt8]?) {

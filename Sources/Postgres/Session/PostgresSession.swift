@@ -145,7 +145,7 @@ final class PostgresSession: @unchecked Sendable {
         if let error = error as? StoreError, error.code == .constraintFailed {
             described.addDetails(of: error, in: currentScope(), context)
         }
-        guard described.code == "42P01", !shared.node.availability.hasSynced else { return described }
+        guard described.code == "42P01", !shared.node.availability.mayAnswer else { return described }
         // A new host does not know yet which tables exist.
         var unknown = PostgresError("55000", "this host has not synced with its cluster yet, and does not know the relation")
         unknown.hint = "Try again when /v1/ready returns 200, or connect to another host."

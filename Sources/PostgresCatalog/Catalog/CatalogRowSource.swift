@@ -93,11 +93,11 @@ struct CatalogRowSource {
         case "pg_stat_archiver", "pg_stat_bgwriter": rows.add([:])
         case "patina_identity_ranges":
             let ranges = session.sequences?.allocator.allRanges ?? []
-            let (own, holders) = (session.sequences?.allocator.ownRanges.first?.node, Dictionary(grouping: ranges, by: \.number))
+            let (own, neighbors) = (session.sequences?.allocator.ownRanges.first?.node, Dictionary(grouping: ranges, by: \.block))
             for range in ranges {
                 rows.add(["node": range.node.description, "data_type": range.width.type.oid, "first_value": range.values.lowerBound])
                 rows.amend(["last_value": range.values.upperBound, "is_local": range.node == own, "is_retired": range.isRetired])
-                rows.amend(["is_overlapping": holders[range.number]?.contains(where: range.overlaps)])
+                rows.amend(["is_overlapping": neighbors[range.block]?.contains(where: range.overlaps)])
             }
         default: break
         }

@@ -99,7 +99,7 @@ extension DDLTranslator {
             let (name, value) = (option.string("defname") ?? "", number(in: option))
             switch name {
             case "start" where (1...width.maximum).contains(value ?? 0): return (.start, String(value ?? 1))
-            case "increment" where (1...width.rangeSize).contains(value ?? 0): return (.increment, String(value ?? 1))
+            case "increment" where (1...width.blockSize).contains(value ?? 0): return (.increment, String(value ?? 1))
             case "minvalue" where value ?? 1 == 1, "maxvalue" where value ?? .max >= width.maximum: return nil
             case "cycle" where option.node("arg")?.booleanValue != true && value != 1: return nil
             case "cache", "sequence_name", "as", "owned_by", "restart", "generated": return nil

@@ -171,7 +171,7 @@ final class CatalogTable: Sendable {
         }
         return CatalogSequence(
             oid: oid, name: name, key: CatalogOID.hash(ids).description, width: width, start: number(.start, limit: width.maximum),
-            increment: number(.increment, limit: width.rangeSize), storedTable: table)
+            increment: number(.increment, limit: width.blockSize), storedTable: table)
     }
 
     private static func columns(

@@ -87,7 +87,8 @@ enum BroadcastRecord {
         case .position:
             let (member, number) = (try record.readActor(), try record.readVarint())
             let versions = try record.readVersionSets(limit: PositionAnswer.rangeLimit)
-            return .position(PositionAnswer(member: member, number: number, versions: versions))
+            let flags = record.isAtEnd ? 0 : try record.readByte()
+            return .position(PositionAnswer(member: member, number: number, versions: versions, isLeaving: flags & 1 != 0))
         case nil: return nil
         }
     }
@@ -154,6 +155,8 @@ struct PositionAnswer: Hashable, Sendable {
     /// The number of the question.
     var number: UInt64
     var versions: VersionSets
+    /// The member has been told to stop, so it may take these versions with it.
+    var isLeaving = false
 }
 
 extension ByteWriter {
@@ -171,6 +174,7 @@ extension ByteWriter {
             record.write(answer.member)
             record.writeVarint(answer.number)
             record.write(answer.versions)
+            if answer.isLeaving { record.write(1 as UInt8) }
         }
     }
 

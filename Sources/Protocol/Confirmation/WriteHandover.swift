@@ -1,101 +1,134 @@
-/// How the handover of a stopping node's writes ended.
+/// How the handover of a stopping node's versions ended.
 package struct HandoverOutcome: Hashable, Sendable {
     package enum Reason: Hashable, Sendable {
         case complete
+        /// No permanent member that stays is present.
         case noPeer
-        /// No peer has confirmed or fetched any of the writes for a while.
+        /// No peer has confirmed or fetched any of the versions for a while.
         case stalled
         case timedOut
     }
 
     package var reason: Reason
-    /// The node's own versions that no peer is known to have.
-    package var unconfirmed: IntervalSet
+    /// The versions, of any writer, that may be lost with this node.
+    package var unconfirmed: VersionSets
 
-    package init(reason: Reason, unconfirmed: IntervalSet) {
+    package init(reason: Reason, unconfirmed: VersionSets) {
         self.reason = reason
         self.unconfirmed = unconfirmed
     }
 }
 
-/// Decides how long a stopping node waits for its own writes to reach at least one peer (`docs/internals/runtime.md`, "Shutdown").
+/// A deliberate bug for the simulator's tests.
+package enum HandoverMutant: Sendable {
+    /// The oldest unconfirmed version of this node stands for all others but the newest 512.
+    case sampled
+    case ownVersionsOnly
+}
+
+extension VersionSets {
+    package var versionCount: UInt64 { values.reduce(0) { $0 &+ $1.count } }
+}
+
+/// Decides how long a stopping node waits for other members to have everything that it had when it was told to stop
+/// (`docs/internals/runtime.md`, "Shutdown").
 ///
-/// Broadcast and sync carry the writes as always. This machine only observes, and counts a version only if a peer has shown that it has
-/// that very version, because versions arrive in any order. Digests and sync sessions show whole ranges. The remaining versions are asked
-/// about with the questions of `Confirmations`, a page at a time. Every release provides all three.
+/// Broadcast and sync carry the versions as always. This machine only asks for positions. A version is safe in two cases:
+///
+/// - A permanent member that is not leaving has shown it since the handover began. If that one stops next, it must hand it over in turn.
+/// - Every other permanent member has shown it at some time, so whichever remains has it. That is how a whole cluster stops.
 struct WriteHandover: Sendable {
     /// Long enough for a peer to notice the difference and open a sync session.
     static let stallTimeout = Duration.seconds(3)
-    /// How often the question is repeated, and to how many peers. Each round takes the next ones.
-    static let questionInterval = Duration.seconds(1)
+    /// The pause between two rounds of questions doubles. Each round asks the next peers.
+    static let questionPauses = Duration.microseconds(31_250)...Duration.milliseconds(500)
     static let askedPeers = 3
-    /// A question names this many of the oldest unconfirmed versions. A peer keeps those that it lacks in a table that all writers share.
-    static let pageSize = VersionList.readLimit
+    /// The number of peers whose versions are remembered before a handover, and during one.
+    static let (rememberedPeers, answeringPeers) = (8, 64)
     /// The node cannot see bytes leave that it has given to the transport. They count as progress for as long as they take at 256 kbit/s.
     private static let nanosecondsPerByte: Int64 = 32_000
     private static let longestTransfer = Duration.seconds(3_600)
     /// The same for small writes, in nanoseconds. The transport drops those that have queued for long, and sync then fetches them.
     private static let longestBacklog: Int64 = 60_000_000_000
 
+    /// What one process of a peer has shown that it has. The peer may return from a backup or with an empty disk.
+    private struct Holding: Sendable {
+        let peer: MemberRecord
+        /// Whenever it has shown them.
+        var versions = VersionSets()
+        /// Since the handover began, and before it was told to stop itself.
+        var accepted = VersionSets()
+        var isLeaving = false
+    }
+
     private struct Wait: Sendable {
-        /// Shrinks with each confirmation. It is recomputed for each round and before the outcome, because peers come and go.
-        var unconfirmed = IntervalSet()
+        let versions: VersionSets
+        var unconfirmed: VersionSets
+        var hasNewAnswer = true
         let deadline: Instant
         var activeUntil: Instant
         var nextQuestion: Instant
+        var pause = WriteHandover.questionPauses.lowerBound
         var asked = 0
-        /// The highest version of the last question.
-        var pageEnd: UInt64 = 0
-        /// The peer that last reduced `unconfirmed`.
-        var lastHolder: Address?
-        /// Empty unless `isSampling`.
-        var assumed = IntervalSet()
         var timerAt = Instant.zero
     }
 
+    /// It differs from the engine's numbers, and from those of earlier processes.
+    let questionNumber: UInt64
+    var mutant: HandoverMutant?
     private let actor: ActorID
     private let envelope: Envelope
-    /// The last digest that a peer shared with this node, and this node's own versions at that time.
-    private var agreed = (digest: Fingerprint.zero, versions: IntervalSet())
-    private var holdings = PeerHoldings()
+    /// The last digest that a peer shared with this node, and its versions.
+    private var agreed = (digest: Fingerprint.zero, versions: VersionSets())
+    /// Oldest first.
+    private var holdings: [Holding] = []
     /// Until this time, large local writes may still be on their way to a peer that does not pull them.
     private var pushingUntil = Instant.zero
     /// The same for sync responses, and for the other writes, which are pushed to every peer. The questions queue behind those.
     private var backlogUntil = Instant.zero
     private var wait: Wait?
-    /// A deliberate bug for the simulator's tests: the oldest unconfirmed version stands for all others but the newest 512.
-    var isSampling = false
 
     init(configuration: NodeConfiguration) {
-        actor = configuration.actor
+        (actor, questionNumber) = (configuration.actor, 1 << 62 | configuration.generation)
         envelope = Envelope(cluster: configuration.cluster, kind: .broadcast)
     }
 
     @inline(__always) var isWaiting: Bool { wait != nil }
-    var unconfirmedCount: UInt64 { wait?.unconfirmed.count ?? 0 }
+    var unconfirmedCount: UInt64 { wait?.unconfirmed.versionCount ?? 0 }
 
     // MARK: Observations
 
-    /// Records that a peer has this node's current digest.
-    mutating func agrees(_ peer: MemberRecord, with ledger: borrowing VersionLedger, now: Instant) {
+    /// Records that a permanent member has this node's current digest. That is all that a release without positions can show.
+    mutating func agrees(_ peer: MemberRecord, with ledger: borrowing VersionLedger, tellsPosition: Bool, now: Instant) {
         if ledger.fingerprint != agreed.digest {
-            (agreed, pushingUntil, backlogUntil) = ((ledger.fingerprint, ledger[actor]?.complete ?? IntervalSet()), .zero, .zero)
+            (agreed, pushingUntil, backlogUntil) = ((ledger.fingerprint, ledger.completeVersions), .zero, .zero)
         }
-        holds(peer, agreed.versions, now: now)
+        let (versions, accepts) = (agreed.versions, isWaiting && !tellsPosition)
+        update(peer) { holding in
+            holding.versions = versions
+            if accepts { holding.accepted = versions }
+        }
     }
 
-    /// Records that a peer has these versions of this node.
-    mutating func holds(_ peer: MemberRecord, _ versions: IntervalSet, now: Instant) {
-        guard peer.actor != actor, !versions.isEmpty else { return }
-        holdings.insert(versions, at: peer)
-        guard let before = wait?.unconfirmed else { return }
-        wait?.unconfirmed.remove(versions)
-        guard wait?.unconfirmed != before else { return }
-        wait?.lastHolder = peer.address
-        served(at: now)
+    /// Takes the position of a permanent member.
+    mutating func heard(_ answer: PositionAnswer, from peer: MemberRecord, now: Instant) {
+        let accepts = isWaiting && answer.number == questionNumber && !answer.isLeaving
+        guard accepts || answer.isLeaving else { return }
+        // A process never loses versions, but its messages may arrive in any order.
+        update(peer) { holding in
+            holding.versions.insert(answer.versions)
+            if accepts { holding.accepted.insert(answer.versions) } else { holding.isLeaving = true }
+        }
     }
 
-    mutating func joined(_ member: MemberRecord) { holdings.forgetPredecessors(of: member) }
+    private mutating func update(_ peer: MemberRecord, _ change: (inout Holding) -> Void) {
+        let former = holdings.firstIndex { $0.peer.actor == peer.actor }.map { holdings.remove(at: $0) }
+        if holdings.count >= (isWaiting ? Self.answeringPeers : Self.rememberedPeers) { holdings.removeFirst() }
+        var holding = former.flatMap { $0.peer == peer ? $0 : nil } ?? Holding(peer: peer)
+        change(&holding)
+        holdings.append(holding)
+        wait?.hasNewAnswer = true
+    }
 
     /// Records a local transaction, of which `copies` share the node's uplink.
     mutating func wrote(bytes: Int, copies: Int, now: Instant) {
@@ -109,63 +142,46 @@ struct WriteHandover: Sendable {
         }
     }
 
-    /// Records that a peer has fetched some of this node's writes, of which `bytes` have yet to cross the link.
+    /// Records that a peer has fetched versions, of which `bytes` have yet to cross the link.
     mutating func served(bytes: Int = 0, at instant: Instant) {
         let end = instant + .nanoseconds(Self.nanosecondsPerByte * Int64(bytes))
         if let until = wait?.activeUntil { wait?.activeUntil = max(until, end) } else { backlogUntil = max(backlogUntil, end) }
     }
 
-    mutating func confirmed(_ list: VersionList, by peer: MemberRecord, now: Instant) {
-        guard isWaiting, list.actor == actor else { return }
-        var versions = IntervalSet()
-        for version in list.versions { versions.insert(version) }
-        holds(peer, versions, now: now)
-    }
-
     // MARK: Waiting
 
     /// - Parameter isPushing: some peer gets large writes pushed, so their progress is invisible.
-    mutating func begin(timeout: Duration, isPushing: Bool, now: Instant) {
-        holdings.isLimited = false
+    mutating func begin(_ versions: VersionSets, timeout: Duration, isPushing: Bool, now: Instant) {
+        for index in holdings.indices { holdings[index].accepted = VersionSets() }
         wait = Wait(
-            deadline: now + min(timeout, Self.longestTransfer), activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now),
-            nextQuestion: now)
+            versions: versions, unconfirmed: versions, deadline: now + min(timeout, Self.longestTransfer),
+            activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now), nextQuestion: now)
     }
 
     /// Sends the questions that are due. Returns the outcome once the node should stop waiting.
     ///
     /// - Parameters:
-    ///   - peers: the other present members, nearest first. Evaluated only for a round of questions.
-    ///   - member: the current entry of an actor, or nil if it has been removed or forgotten.
-    mutating func advance(
-        address: Address, ledger: VersionLedger, hasPeers: Bool, peers: () -> [Address], member: (ActorID) -> Member?, now: Instant,
-        into effects: inout some EffectSink
-    ) -> HandoverOutcome? {
+    ///   - hasPeers: some member is present. Even one that is ephemeral or leaving may pass versions on.
+    ///   - members: the other permanent members, present or not, nearest first.
+    mutating func advance(ledger: VersionLedger, hasPeers: Bool, members: () -> [Member], now: Instant, into effects: inout some EffectSink)
+        -> HandoverOutcome?
+    {
         guard var wait = wait.take() else { return nil }
-        if wait.nextQuestion <= now || reasonToStop(wait, hasPeers: hasPeers, now: now) != nil {
-            wait.unconfirmed = holdings.missing(of: ledger[actor]?.complete ?? IntervalSet()) { peer in
-                guard let member = member(peer.actor), member.record.generation == peer.generation else { return false }
-                // A departed peer may be gone for good. It counts only if no other is left, as when a whole cluster stops.
-                return member.state.isPresent || !hasPeers
-            }
-            if isSampling { sample(&wait) }
+        guard wait.hasNewAnswer || !hasPeers || now >= wait.timerAt else {
+            self.wait = wait
+            return nil
         }
-        if let reason = reasonToStop(wait, hasPeers: hasPeers, now: now) {
+        let (members, before) = (members(), wait.unconfirmed.versionCount)
+        (wait.unconfirmed, wait.hasNewAnswer) = (unconfirmed(of: wait, ledger, among: members), false)
+        if wait.unconfirmed.isEmpty { return HandoverOutcome(reason: .complete, unconfirmed: wait.unconfirmed) }
+        if wait.unconfirmed.versionCount < before { wait.activeUntil = max(wait.activeUntil, now) }
+        let present = members.filter(\.state.isPresent)
+        if !hasPeers || now >= min(wait.deadline, wait.activeUntil + Self.stallTimeout) {
+            let isAnyStaying = hasPeers && present.contains { holding(of: $0)?.isLeaving != true }
+            let reason: HandoverOutcome.Reason = !isAnyStaying ? .noPeer : now >= wait.deadline ? .timedOut : .stalled
             return HandoverOutcome(reason: reason, unconfirmed: wait.unconfirmed)
         }
-        if wait.nextQuestion <= now {
-            let (question, peers) = (nextQuestion(&wait, from: address), peers())
-            for _ in 0..<min(Self.askedPeers, peers.count) {
-                effects.send(question, to: peers[wait.asked % peers.count], as: .broadcast)
-                wait.asked += 1
-            }
-            wait.nextQuestion = now + Self.questionInterval
-        } else if let holder = wait.lastHolder, wait.unconfirmed.max ?? 0 > wait.pageEnd,
-            wait.unconfirmed.intersection(IntervalSet(0...wait.pageEnd)).count <= Self.pageSize / 2
-        {
-            // A page then takes a round trip instead of a round.
-            effects.send(nextQuestion(&wait, from: address), to: holder, as: .broadcast)
-        }
+        if wait.nextQuestion <= now { ask(present.filter(\.tellsPosition), &wait, now: now, into: &effects) }
         if wait.timerAt <= now {
             wait.timerAt = min(wait.nextQuestion, wait.deadline, wait.activeUntil + Self.stallTimeout)
             effects.scheduleConfirmationTimer(at: wait.timerAt)
@@ -174,31 +190,37 @@ struct WriteHandover: Sendable {
         return nil
     }
 
-    private func nextQuestion(_ wait: inout Wait, from address: Address) -> [UInt8] {
-        var page: [UInt64] = []
-        for range in wait.unconfirmed.ranges {
-            for version in range {
-                guard page.count < Self.pageSize else { break }
-                page.append(version)
-            }
+    private func ask(_ peers: [Member], _ wait: inout Wait, now: Instant, into effects: inout some EffectSink) {
+        var writer = envelope.writer(capacity: 48)
+        writer.write(positionQuestion: questionNumber, from: actor)
+        for _ in 0..<min(Self.askedPeers, peers.count) {
+            effects.send(writer.bytes, to: peers[wait.asked % peers.count].record.address, as: .broadcast)
+            wait.asked += 1
         }
-        wait.pageEnd = page.last ?? 0
-        var writer = envelope.writer()
-        writer.write(.question, VersionList(address: address, actor: actor, versions: page))
-        return writer.bytes
+        (wait.nextQuestion, wait.pause) = (now + wait.pause, min(wait.pause * 2, Self.questionPauses.upperBound))
     }
 
-    private func sample(_ wait: inout Wait) {
-        if wait.asked == 0, let oldest = wait.unconfirmed.min, let newest = wait.unconfirmed.max, newest - oldest > 512 {
-            wait.assumed = IntervalSet((oldest + 1)...(newest - 512))
-        }
-        wait.unconfirmed.remove(wait.assumed)
-    }
+    private func holding(of member: Member) -> Holding? { holdings.first { $0.peer == member.record } }
 
-    private func reasonToStop(_ wait: Wait, hasPeers: Bool, now: Instant) -> HandoverOutcome.Reason? {
-        if wait.unconfirmed.isEmpty { return .complete }
-        if !hasPeers { return .noPeer }
-        if now >= wait.deadline { return .timedOut }
-        return now >= wait.activeUntil + Self.stallTimeout ? .stalled : nil
+    /// It is computed afresh each time, because a peer may have restarted or been replaced since its answer.
+    private func unconfirmed(of wait: Wait, _ ledger: VersionLedger, among members: [Member]) -> VersionSets {
+        var rest = mutant == .ownVersionsOnly ? VersionSets() : wait.versions
+        // An engine may still commit.
+        rest.insert(ledger[actor]?.complete ?? IntervalSet(), of: actor)
+        if mutant == .sampled, let oldest = rest[actor]?.min, let newest = rest[actor]?.max, newest - oldest > 512 {
+            rest.remove((oldest + 1)...(newest - 512), of: actor)
+        }
+        let taken = members.filter(\.state.isPresent).map(\.record.address)
+        // Another member at the same address usually means that the disk was replaced.
+        let known = members.filter { $0.state.isPresent || !taken.contains($0.record.address) }.map { ($0.state, holding(of: $0)) }
+        for case (let state, let holding?) in known where state != .down {
+            for (writer, versions) in holding.accepted { rest.remove(versions, of: writer) }
+        }
+        guard !known.isEmpty, known.allSatisfy({ $0.1 != nil }) else { return rest }
+        var lackedBySome = VersionSets()
+        for case (_, let holding?) in known {
+            for (writer, versions) in rest { lackedBySome.insert(versions.subtracting(holding.versions[writer] ?? IntervalSet()), of: writer) }
+        }
+        return lackedBySome
     }
 }

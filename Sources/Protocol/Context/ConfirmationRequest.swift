@@ -16,8 +16,6 @@ public struct ConfirmationRequest: Hashable, Sendable {
     public var isRegional: Bool
     /// The timeout. After it, the result lists the members that have confirmed so far.
     public var patience: Duration
-    /// If set, the node only asks this member, once, which versions it has applied. An answer is `NodeNotification.position`.
-    package var positionOf: ActorID?
 
     public init(number: UInt64, version: UInt64, wanted: Wanted, isRegional: Bool = false, patience: Duration) {
         self.number = number

@@ -107,19 +107,16 @@ extension ByteWriter {
         case .atLeast(let count): writeVarint(UInt64(count) + 1)
         case .all: writeVarint(0)
         }
-        write(UInt8(request.isRegional ? 1 : 0) | (request.positionOf == nil ? 0 : 2))
+        write(UInt8(request.isRegional ? 1 : 0))
         write(request.patience)
-        if let member = request.positionOf { write(member) }
     }
 }
 
 extension ByteReader {
     fileprivate mutating func readConfirmationRequest() throws(MalformedInput) -> ConfirmationRequest {
         let (number, version, count, flags) = (try readVarint(), try readVarint(), try readVarint(), try readByte())
-        var request = ConfirmationRequest(
+        return ConfirmationRequest(
             number: number, version: version, wanted: count == 0 ? .all : .atLeast(Int(clamping: count - 1)),
             isRegional: flags & 1 != 0, patience: try readDuration())
-        if flags & 2 != 0 { request.positionOf = try readActor() }
-        return request
     }
 }

@@ -5,7 +5,7 @@
 public enum EventLog {
     /// Increased when the layout changes, which includes adding or removing a field of `NodeConfiguration`, and when the same events are
     /// meant to have different effects. A reader rejects logs of any other format.
-    public static let format: UInt8 = 22
+    public static let format: UInt8 = 23
     /// The first bytes of a log; the format follows.
     public static let magic: [UInt8] = Array("PatinaEv".utf8)
     /// The maximum size of one record. Recording stops at an event that exceeds it together with its effects.

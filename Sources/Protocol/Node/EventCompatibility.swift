@@ -16,12 +16,8 @@ extension Event {
         case .event(let event): self = event
         case .command(.audit): self = .auditWanted
         case .command(.move(let address)): self = .addressChanged(address)
-        case .command(.reportHealth(let bytes)): self = .sessionReceived(SessionID(.node, .max), bytes: bytes)
-        case .command(.advertiseKeys(let keys)): self = .sessionReceived(.advertisedKeys, bytes: keys.flatMap(\.bytes))
-        case .command(.requestLags): self = .sessionFinished(SessionID(.node, .max))
         case .command(.gossipHealth): self = .deadlinePassed(.healthGossipDue)
-        case .command(.handOver(let timeout)):
-            self = .commanded(.confirm(ConfirmationRequest(number: .max, version: 0, wanted: .all, patience: timeout)))
+        case .command(let command): self = .sessionReceived(.commands, bytes: command.bytes)
         case .storeReplied(let token, let reply): self = .stored(token, StoreResult(reply))
         case .storeUpdated(let update): self = .storeChanged(update.encoded)
         }
@@ -33,18 +29,58 @@ extension Event {
         switch self {
         case .storeChanged(let changes) where changes.isEmpty: .audit
         case .sessionOpened(let session, let address) where session.initiator == .node: .move(to: address)
-        case .sessionReceived(let session, let bytes) where session.number == .max && session.initiator == .node: .reportHealth(bytes)
-        case .sessionReceived(let session, let bytes) where session == .advertisedKeys: .advertiseKeys(PublicKeyID.list(bytes[...]))
-        case .sessionFinished(let session) where session.number == .max && session.initiator == .node: .requestLags
+        case .sessionReceived(let session, let bytes) where session == .commands: try? NodeCommand(bytes: bytes)
         case .deadlinePassed(.sync(.request(let session))) where session.initiator == .peer: .gossipHealth
-        case .commanded(.confirm(let request)) where request.number == .max && request.version == 0: .handOver(timeout: request.patience)
         default: nil
         }
     }
 }
 
 extension SessionID {
-    fileprivate static var advertisedKeys: SessionID { SessionID(.node, .max - 7) }
+    /// No real session has this number. Its data is any command, so a new command needs no new encoding.
+    fileprivate static var commands: SessionID { SessionID(.node, .max) }
+}
+
+extension NodeCommand {
+    private enum Tag: UInt8 { case audit, move, reportHealth, requestLags, gossipHealth, handOver, advertiseKeys, askForPosition, stand }
+
+    fileprivate var bytes: [UInt8] {
+        var writer = ByteWriter()
+        func write(_ tag: Tag, _ fields: (inout ByteWriter) -> Void = { _ in }) {
+            writer.write(tag.rawValue)
+            fields(&writer)
+        }
+        switch self {
+        case .audit: write(.audit)
+        case .move(let address): write(.move) { $0.write(address) }
+        case .reportHealth(let report): write(.reportHealth) { $0.writeBytes(report) }
+        case .requestLags: write(.requestLags)
+        case .gossipHealth: write(.gossipHealth)
+        case .handOver(let timeout): write(.handOver) { $0.write(timeout) }
+        case .advertiseKeys(let keys): write(.advertiseKeys) { $0.writeBytes(keys.flatMap(\.bytes)) }
+        case .askForPosition(let member, let number):
+            write(.askForPosition) { $0.write(member) }
+            writer.writeVarint(number)
+        case .stand(let standing): write(.stand) { $0.write(standing.rawValue) }
+        }
+        return writer.bytes
+    }
+
+    @inline(never)
+    fileprivate init(bytes: [UInt8]) throws(MalformedInput) {
+        var reader = ByteReader(bytes)
+        switch try reader.readCase("command") as Tag {
+        case .audit: self = .audit
+        case .move: self = .move(to: try reader.readAddress())
+        case .reportHealth: self = .reportHealth(Array(try reader.readBytes()))
+        case .requestLags: self = .requestLags
+        case .gossipHealth: self = .gossipHealth
+        case .handOver: self = .handOver(timeout: try reader.readDuration())
+        case .advertiseKeys: self = .advertiseKeys(PublicKeyID.list(try reader.readBytes()))
+        case .askForPosition: self = .askForPosition(of: try reader.readActor(), number: try reader.readVarint())
+        case .stand: self = .stand(try reader.readCase("standing"))
+        }
+    }
 }
 
 extension Timer {

@@ -20,7 +20,6 @@ extension Node {
             if ledger.mayHaveGaps { sync.backlog.expect(record.actor, now: now) }
             sync.absent.memberStarted(record.actor, membership.life(of: record.actor))
             confirmations.joined(record, into: &effects)
-            handover.joined(record)
             removalState.retired.arrived(record.actor, now: now)
             removalState.admit(record.address)
             // Persist the first peer immediately, or a crash would leave no member to rejoin through.

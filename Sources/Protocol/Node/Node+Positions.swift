@@ -20,14 +20,15 @@ extension Node {
             return effects.measure(.dropped(.confirmations))
         }
         var writer = Envelope(cluster: configuration.cluster, kind: .broadcast).writer()
-        writer.write(PositionAnswer(member: configuration.actor, number: number, versions: versions))
+        writer.write(PositionAnswer(member: configuration.actor, number: number, versions: versions, isLeaving: sync.isLeaving))
         effects.send(writer.bytes, to: member.address, as: .broadcast)
     }
 
     @inline(never)
-    mutating func heard(_ answer: PositionAnswer, into effects: inout Effects) {
+    mutating func heard(_ answer: PositionAnswer, now: Instant, into effects: inout Effects) {
         confirmations.holds(answer.member, answer.versions, into: &effects)
-        guard answer.number > 0 else { return }
+        if let peer = member(answer.member), !peer.attributes.isEphemeral { handover.heard(answer, from: peer.record, now: now) }
+        guard answer.number > 0, answer.number != handover.questionNumber else { return }
         effects.append(notification: .position(of: answer.member, number: answer.number, answer.versions))
     }
 

@@ -204,13 +204,13 @@ extension Node {
                 let life = isOwn ? configuration.attributes.life : membership.life(of: actor)
                 let found = removalState.lost.review(
                     present: actor, floor: life?.floor ?? 0, isOwn: isOwn, offered: offered[actor] ?? IntervalSet(),
-                    canJudge: isStoring && notified.isCaughtUp && unreached.isEmpty, &sync.absent, ledger, now: now)
+                    canJudge: isStoring && sync.caughtUp.isComplete && unreached.isEmpty, &sync.absent, ledger, now: now)
                 if !found.isEmpty { effects.append(notification: .removal(.versionsLost(actor, found))) }
                 continue
             }
             let (entry, isRemoved) = (ledger[actor] ?? LedgerEntry(), membership.removals.names(actor))
             // A node without peers can judge only if the writer is the one member that it cannot reach.
-            let knowsPeers = notified.isCaughtUp || members.count == 1 && (isRemoved || !unreached.isEmpty)
+            let knowsPeers = sync.caughtUp.isComplete || members.count == 1 && (isRemoved || !unreached.isEmpty)
             let found = removalState.lost.review(
                 actor, missing: believed.missing(entry, of: actor), offered: offered[actor] ?? IntervalSet(),
                 canJudge: isStoring && knowsPeers && unreached.allSatisfy { $0.actor == actor }, &sync.absent, ledger, now: now)

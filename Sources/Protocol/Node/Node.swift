@@ -112,7 +112,9 @@ public struct Node {
         case .messageReceived(let sender, let bytes):
             receive(bytes, from: sender, isDatagram: false, now: now, into: &effects)
         case .sessionOpened(let id, let sender):
-            if removalState.ignores(sender) || isForeign(sender, now: now, into: &effects) { return effects.append(.resetSession(id)) }
+            guard !isSilenced, !removalState.ignores(sender), !isForeign(sender, now: now, into: &effects) else {
+                return effects.append(.resetSession(id))
+            }
             toSync(.sessionOpened(id, from: sender), now)
         case .sessionReceived(let id, let bytes): toSync(.sessionReceived(id, bytes: bytes), now)
         case .sessionFinished(let id): toSync(.sessionFinished(id), now)
@@ -136,9 +138,10 @@ public struct Node {
             toBroadcast(.leaving, now)
             routeBroadcast(now: now, into: &effects)
             toMembership(.leaveRequested, now)
-        case .commanded(.rejoin): if !removalState.hasStopped { toMembership(.rejoinRequested, now) }
+        case .commanded(.rejoin):
+            if !handover.isWaiting { sync.isLeaving = false }
+            if !removalState.hasStopped { toMembership(.rejoinRequested, now) }
         case .commanded(.confirm(let request)):
-            if let member = request.positionOf { return askForPosition(of: member, number: request.number, into: &effects) }
             // Departed members can far outnumber the present ones, and matter only if the request may find no present peer.
             let needsDeparted = request.wanted == .all && (request.isRegional || membership.members.count == 1)
             let members = needsDeparted ? membership.all : membership.present
@@ -157,8 +160,10 @@ public struct Node {
         case .command(.move(let address)): move(to: address, now: now)
         case .command(.reportHealth(let bytes)): report(bytes, now: now, into: &effects)
         case .command(.requestLags): askForLags(now: now, into: &effects)
-        case .command(.handOver(let timeout)): beginHandover(timeout: timeout, now: now)
+        case .command(.handOver(let timeout)): beginHandover(timeout: timeout, now: now, into: &effects)
         case .command(.advertiseKeys(let keys)): advertise(membership.identity.attributes.with(keyIDs: keys), now: now, into: &effects)
+        case .command(.askForPosition(let member, let number)): askForPosition(of: member, number: number, into: &effects)
+        case .command(.stand(let standing)): sync.take(standing, now: now, into: &syncOutputs)
         case .command(.gossipHealth): gossipHealth(now: now, into: &effects)
         case .storeReplied(let token, let reply): storeReplied(token, reply, now: now, into: &effects)
         case .storeUpdated(let update): storeUpdated(update, now: now, into: &effects)
@@ -236,6 +241,9 @@ public struct Node {
         sync.handle(event, now: now, context: context, into: &syncOutputs)
     }
 
+    /// See `SyncStanding.removed`.
+    @inline(__always) private var isSilenced: Bool { sync.standing == .removed }
+
     private var context: NodeContext {
         NodeContext(members: membership.members, ledger: ledger, applyQueue: applyQueue, traits: membership.attributes.traits)
     }
@@ -306,7 +314,7 @@ public struct Node {
             case .digestHeard(let peer, let digest):
                 sync.absent.heard(digest, ledger)
                 if digest == ledger.fingerprint, let member = membership.members.member(peer) {
-                    handover.agrees(member, with: ledger, now: now)
+                    noteAgreement(with: member, now: now)
                     confirmations.holds(peer, nil, into: &effects)
                 }
                 sync.heard(digest, from: peer, now: now, into: &syncOutputs)
@@ -327,6 +335,7 @@ public struct Node {
     private mutating func routeBroadcast(now: Instant, into effects: inout Effects) {
         guard !broadcastOutputs.isEmpty else { return }
         var outputs = take(&broadcastOutputs)
+        if isSilenced { outputs.removeAll(where: \.tellsPeers) }
         outputs.drain { output in
             switch output {
             case .sendMessage(let address, let bytes):
@@ -342,15 +351,15 @@ public struct Node {
                 }
                 guard sync.keep(chunk, ledger: ledger, now: now) || offer(chunk, into: &effects) else { return }
                 effects.append(.measure(.delivered(chunk.id, hops: hops)))
+                if ControlTable.changed(by: chunk.body) == .clusterRecords { effects.append(notification: .recordsArrived(chunk)) }
                 if isGraft { effects.append(.measure(.repaired(chunk.id))) }
             case .asked(let list): confirmations.asked(list, ledger: ledger, now: now, into: &effects)
             case .confirmed(let list, let holder):
-                if let member = membership.members.member(holder) { handover.confirmed(list, by: member, now: now) }
                 confirmations.confirmed(list, by: holder, asker: membership.members.member(list.actor), into: &effects)
             case .sent(let list, let asked):
                 confirmations.sent(list, to: membership.members.member(asked), into: &effects)
             case .positionAsked(let asker, let number): tellPosition(to: asker, number: number, into: &effects)
-            case .positionTold(let answer): heard(answer, into: &effects)
+            case .positionTold(let answer): heard(answer, now: now, into: &effects)
             case .regionFound(let region):
                 membership.advertise(foundRegion: region, now: now, into: &membershipOutputs)
                 configuration.attributes = membership.identity.attributes
@@ -393,8 +402,6 @@ public struct Node {
                     $0.ties == .reduced ? !ledger.isComplete($0.id.actor, $0.id.version) : !ledger.contains($0.id)
                 }
                 applyQueue.offerTogether(chunks, group.empties, required: group.required)
-            case .ownVersionsSeen(let versions, let peer):
-                if let member = membership.members.member(peer) { handover.holds(member, versions, now: now) }
             case .schedule(let timer, let instant): effects.append(.schedule(.sync(timer), at: instant))
             case .notify(let notice): effects.append(.notify(notice))
             case .measure(let measurement): effects.append(.measure(measurement))
@@ -418,6 +425,15 @@ extension Node {
     private mutating func reportChaos(into effects: inout Effects) {
         let fired = membership.chaos.takeFired() + broadcast.chaos.takeFired() + sync.chaos.takeFired() + chaos.takeFired()
         for point in fired { effects.append(.measure(.chaos(point: point.rawValue))) }
+    }
+}
+
+extension Broadcast.Output {
+    fileprivate var tellsPeers: Bool {
+        switch self {
+        case .sendMessage, .sendCopy, .asked, .positionAsked: true
+        default: false
+        }
     }
 }
 

@@ -11,10 +11,13 @@ package enum NodeCommand: Hashable, Sendable {
     case requestLags
     /// Gossips the health reports that are queued. The node schedules this itself, as `Timer.healthGossipDue`.
     case gossipHealth
-    /// Begins a graceful stop: waits until each of the node's writes has reached a peer. The result is `NodeNotification.handedOver`.
+    /// Begins a graceful stop: waits until a member that stays has all that the node has. The result is `NodeNotification.handedOver`.
     case handOver(timeout: Duration)
     /// The node's certificates have new keys. It advertises them under a new generation, unless it does already.
     case advertiseKeys([PublicKeyID])
+    /// Asks a member once which versions it has applied. The answer is `NodeNotification.position`.
+    case askForPosition(of: ActorID, number: UInt64)
+    case stand(SyncStanding)
 }
 
 /// Everything that the simulator and the runtime give to a node. `Event` is its public form, which cannot gain cases.

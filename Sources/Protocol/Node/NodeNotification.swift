@@ -4,6 +4,10 @@
 package enum NodeNotification: Hashable, Sendable {
     /// The node has every version that its peers knew at some moment since it started. Reported once.
     case caughtUp
+    /// A sync session has completed, and its versions are stored. Only a node with a `SyncStanding` reports this, and before `caughtUp`.
+    indirect case level(with: [LevelPeer])
+    /// A broadcast with cluster records has arrived. The store may be busy for long before it merges them.
+    indirect case recordsArrived(Chunk)
     /// A message of another cluster arrived, from a different address than the previous one.
     case foreignNodeSeen(Address)
     /// `Node.clusterIdentity` changed, and the engine should store it.
@@ -18,7 +22,7 @@ package enum NodeNotification: Hashable, Sendable {
     indirect case resolveClone(CloneResolution)
     /// `NodeCommand.handOver` has ended, and the engine should make the node leave.
     indirect case handedOver(HandoverOutcome)
-    /// A member has answered the request with this number and `ConfirmationRequest.positionOf`.
+    /// A member has answered the `NodeCommand.askForPosition` with this number.
     indirect case position(of: ActorID, number: UInt64, VersionSets)
     /// A snapshot transfer started, progressed or ended.
     indirect case snapshot(SnapshotNotification)
@@ -30,7 +34,7 @@ package enum NodeNotification: Hashable, Sendable {
 
 /// The state that the node last reported in `NodeNotification`s, so that it reports nothing twice.
 struct NotificationState {
-    var isCaughtUp = false
+    var levelRevision = 0
     var audit: (findings: UInt64, passes: UInt64) = (0, 0)
     var absentRevision = 0
     var cloneResolver = CloneResolver()
@@ -43,9 +47,14 @@ extension Node {
             notified.absentRevision = sync.absent.revision
             effects.append(notification: .absentVersionsChanged)
         }
-        if !notified.isCaughtUp, isCaughtUpNow {
-            notified.isCaughtUp = true
-            sync.hasCaughtUp = true
+        if notified.levelRevision != sync.caughtUp.revision, sync.standing != nil, hasStoredFetchedVersions,
+            let peers = sync.caughtUp.levelPeers(among: membership.members, ledger)
+        {
+            notified.levelRevision = sync.caughtUp.revision
+            effects.append(notification: .level(with: peers))
+        }
+        if !sync.caughtUp.isComplete, isCaughtUpNow {
+            sync.caughtUp.isComplete = true
             effects.append(notification: .caughtUp)
         }
         if membership.clones.hasEvidence { appendCloneResolutions(into: &effects) }

@@ -27,7 +27,7 @@ extension Node {
     public var digest: Fingerprint { ledger.fingerprint }
 
     /// True once this node has caught up: at some moment since its start, it had stored everything that its peers knew.
-    public var isLevel: Bool { notified.isCaughtUp || isCaughtUpNow }
+    public var isLevel: Bool { sync.caughtUp.isComplete || isCaughtUpNow }
 
     /// Evaluated after every event until it is true. It is inlined because a call from a mutating method would copy the whole node.
     @inline(__always)
@@ -38,19 +38,15 @@ extension Node {
                 bootstrap: membership.discovery.bootstrap.count)
     }
 
-    /// True if this node has the versions of a peer that reports having caught up itself, and no peer has offered more. That is usually
-    /// seconds before `isLevel`, which waits to hear from several peers.
-    package var isLevelWithCurrentPeer: Bool {
-        // A session with a wiped host's former identity reaches its empty successor. Only a probe shows who answers at an address.
-        // An empty node may have been level with a peer only until that one caught up.
-        hasStoredFetchedVersions && (ledger.fingerprint != .zero || sync.peerDigests.differences.isEmpty)
-            && sync.caughtUp.includes(among: membership.members, ledger) {
-                health(of: $0)?.health.hasCaughtUp == true && member($0)?.roundTrip != nil
-            }
+    /// The present members that answered no session while this node was catching up, and have sent it nothing since. Empty in a large
+    /// cluster, whose members may not address this node for a long time.
+    package var unreachablePeers: [(peer: ActorID, since: Instant)] {
+        guard membership.members.count - 1 <= CaughtUpTracker.wantedOfAny else { return [] }
+        return sync.caughtUp.unreachable.filter { member($0.peer)?.state == .alive }
     }
 
     @inline(__always)
-    private var hasStoredFetchedVersions: Bool {
+    var hasStoredFetchedVersions: Bool {
         !sync.keepsBack && !applyQueue.hasGroups && !sync.snapshotReceiver.excludesVersions
             && sync.landing.allSatisfy { $0.taken <= applyQueue.answeredFor }
     }

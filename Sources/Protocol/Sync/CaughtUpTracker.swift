@@ -1,7 +1,7 @@
 /// Decides whether a node has caught up: whether, at some moment since its start, it had everything that its peers knew.
 ///
-/// A few peers stand in for the cluster. They may be as new as this node, or may have departed since, so any peer that has reported more
-/// versions overrides them.
+/// A few peers that have synced stand in for the cluster. They may have departed since, so any peer that has reported more versions
+/// overrides them. A peer that does not answer is not waited for.
 struct CaughtUpTracker: Sendable {
     private struct Lead: Sendable {
         var peer: ActorID
@@ -12,8 +12,8 @@ struct CaughtUpTracker: Sendable {
 
     /// The number of peers that stand in for the cluster.
     private static let wanted = 3
-    /// The number for a new node, which is higher because hosts are often set up together.
-    private static let wantedWhenNew = 8
+    /// The number if they may not have synced, which is higher because hosts are often set up together.
+    static let wantedOfAny = 8
     /// The maximum number of peers remembered, some of which may have departed.
     private static let peerLimit = 16
     /// The maximum number of dropped chunks remembered.
@@ -25,15 +25,23 @@ struct CaughtUpTracker: Sendable {
     /// usually meet each other before the established ones respond.
     static let bootstrapTimeout = Duration.seconds(5)
 
+    /// The node has reported that it has caught up.
+    var isComplete = false
     /// The most recent peers that had nothing new, or nothing beyond what is waiting to be stored.
-    private var peers: [ActorID] = []
+    private var peers: [LevelPeer] = []
+    /// Changes whenever a peer has been found level.
+    private(set) var revision = 0
+    /// What the most recent servers said at the start of their sessions.
+    private var standings: [LevelPeer] = []
+    /// The peers that have not answered a session, and have sent nothing since.
+    private(set) var unreachable: [(peer: ActorID, since: Instant)] = []
     /// The peers that have reported more versions, furthest ahead first.
     private var leads: [Lead] = []
     /// The chunks from sessions for which the apply queue had no room.
     private var dropped: [(id: ChunkID, at: Instant)] = []
     /// The number of sessions that reported more versions, up to `wanted`.
     private var behindSessions = 0
-    /// The node started empty, has met no peer that is far ahead, and the timeout has not passed.
+    /// The node has never synced, has met no peer that is far ahead, and the timeout has not passed.
     private var isNew: Bool
     private var firstRound: Instant?
     /// The node is new, and `bootstrapTimeout` has not passed.
@@ -44,6 +52,8 @@ struct CaughtUpTracker: Sendable {
 
     init(isNew: Bool) { (self.isNew, awaitsBootstrap) = (isNew, isNew) }
 
+    mutating func noteUnsynced() { if peers.isEmpty, firstRound == nil { (isNew, awaitsBootstrap) = (true, true) } }
+
     /// Called for the digest in each probe while `awaitsBootstrap` is true. Sync rounds are too rare for this timeout.
     mutating func heardDigest(at now: Instant) {
         let first = firstDigest ?? now
@@ -51,13 +61,31 @@ struct CaughtUpTracker: Sendable {
         awaitsBootstrap = now - first < Self.bootstrapTimeout
     }
 
+    mutating func told(_ standing: SyncStanding, by peer: ActorID) { Self.put(LevelPeer(peer, standing), in: &standings) }
+
     /// Records that the peer has nothing that this node lacks.
     mutating func add(_ peer: ActorID) {
         if !leads.isEmpty { leads.removeAll { $0.peer == peer } }
-        guard !peers.contains(peer) else { return }
-        if peers.count == Self.peerLimit { peers.removeFirst() }
-        peers.append(peer)
+        Self.put(standings.first { $0.actor == peer } ?? LevelPeer(peer, nil), in: &peers)
+        revision &+= 1
     }
+
+    private static func put(_ peer: LevelPeer, in list: inout [LevelPeer]) {
+        if let index = list.firstIndex(where: { $0.actor == peer.actor }) { return list[index] = peer }
+        if list.count == peerLimit { list.removeFirst() }
+        list.append(peer)
+    }
+
+    func isLevel(with peer: ActorID) -> Bool { peers.contains { $0.actor == peer } }
+
+    mutating func noteSilence(of peer: ActorID, now: Instant) {
+        guard !isComplete, !unreachable.contains(where: { $0.peer == peer }) else { return }
+        if unreachable.count == Self.peerLimit { unreachable.removeFirst() }
+        unreachable.append((peer, now))
+    }
+
+    @inline(__always)
+    mutating func heard(from peer: ActorID) { if !unreachable.isEmpty { unreachable.removeAll { $0.peer == peer } } }
 
     /// Records that a peer has `lacking` more versions. Under constant writes a peer always has a few more, so after the first sessions
     /// only a large lead counts.
@@ -100,17 +128,25 @@ struct CaughtUpTracker: Sendable {
     ///   - hasDifferences: some peer has reported a digest that this node never had.
     ///   - bootstrap: the number of bootstrap addresses.
     func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0) -> Bool {
-        let expected = isNew && awaitsBootstrap ? max(members.count - 1, bootstrap) : members.count - 1
-        let needed = min(expected, isNew ? Self.wantedWhenNew : Self.wanted)
-        guard needed > 0, peers.count >= needed, peers.count(where: { members.member($0) != nil }) >= needed else { return false }
+        guard !peers.isEmpty else { return false }
+        let level = peers.count { members.member($0.actor) != nil }
+        // To a new node, a peer that does not tell may be as new as itself.
+        let witnesses = peers.count { $0.isWitness && (!isNew || $0.standing != nil) && members.member($0.actor) != nil }
+        var expected = members.count - 1
+        if witnesses > 0 || !isNew {
+            expected -= unreachable.count { members.member($0.peer) != nil && !isLevel(with: $0.peer) }
+        } else if awaitsBootstrap {
+            expected = max(expected, bootstrap)
+        }
+        guard level > 0, witnesses >= Self.wanted || level >= min(expected, Self.wantedOfAny) else { return false }
         // Some peer has new versions, but none has reported how many yet.
         if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
         return hasReachedLeads(among: members, ledger)
     }
 
-    /// Like `suffice`, for a caller to which one peer is enough if `isComplete` vouches for it.
-    func includes(among members: MemberTable, _ ledger: VersionLedger, peerThat isComplete: (ActorID) -> Bool) -> Bool {
-        peers.contains { members.member($0) != nil && isComplete($0) } && hasReachedLeads(among: members, ledger)
+    /// The present peers that had nothing new; nil while some peer has offered more.
+    func levelPeers(among members: MemberTable, _ ledger: VersionLedger) -> [LevelPeer]? {
+        hasReachedLeads(among: members, ledger) ? peers.filter { members.member($0.actor) != nil } : nil
     }
 
     private func hasReachedLeads(among members: MemberTable, _ ledger: VersionLedger) -> Bool {

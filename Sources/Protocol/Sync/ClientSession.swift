@@ -46,6 +46,7 @@ struct ClientSession: Sendable {
     /// The earliest time for the next request.
     var notBefore = Instant.zero
     var hasAsked = false
+    var hasResponded = false
     /// The server had more than a few versions that were missing here.
     var isFarBehind = false
     /// The server sent a large state that contained nothing new.
@@ -98,6 +99,9 @@ struct ClientSession: Sendable {
         case .greeting, .auditing, .finishing: false
         }
     }
+
+    /// The same, including the wait for the server's first response.
+    var isUnderway: Bool { if case .greeting = state { true } else { isFetching } }
 
     /// True while the session could still deliver something.
     var isActive: Bool {

@@ -10,7 +10,9 @@ extension Sync {
         switch (own[index].state, content) {
         case (.finishing, _):
             return
+        case (_, .standing(let standing)): caughtUp.told(standing, by: own[index].server.actor)
         case (.greeting, .equal), (.comparing, .equal):
+            markCaughtUp(with: own[index].server.actor)
             hasNothingNew(own[index].server.actor, now: now)
             peerDigests.forget(own[index].server.actor)
             catchUp.open(own[index].id, with: own[index].server.actor, offer: PeerState(), needs: [], ledger: context.ledger, now: now)
@@ -147,9 +149,6 @@ extension Sync {
         incomplete.asks(own[index].server.actor, now: now)
         let missing = context.ledger.needs(comparedTo: state)
         absent.compared(with: state, needs: missing, context.ledger)
-        // A state that omits this node's actor proves nothing: the server has either all of its versions or none.
-        let ownVersions = state.complete(of: actor)
-        if !ownVersions.isEmpty { outputs.append(.ownVersionsSeen(ownVersions, at: own[index].server.actor)) }
         // A session that leaves something out must not count as proof that the node has caught up.
         let isPartial = missing.count > 1 && chaos.point(.needsForgotten)
         if isPartial { own[index].hasLostChunks = true }
@@ -166,13 +165,13 @@ extension Sync {
         catchUp.open(own[index].id, with: own[index].server.actor, offer: state, needs: missing, ledger: context.ledger, now: now)
         if !needs.isEmpty {
             // In a busy cluster, many versions are always in flight. A node that has caught up before judges after the grace period.
-            let limit = max(configuration.rangeVersions, hasCaughtUp ? Self.versionsInFlight : 0)
+            let limit = max(configuration.rangeVersions, caughtUp.isComplete ? Self.versionsInFlight : 0)
             judgeDistance(at: index, few: limit, ledger: context.ledger)
             let isFar = needs.versions > configuration.rangeVersions
             caughtUp.isBehind(own[index].server.actor, lacking: needs.versions, isFar: isFar, context.ledger, now: now)
         }
         if !needs.isEmpty, !own[index].isFarBehind {
-            own[index].notBefore = now + configuration.graceTime
+            own[index].notBefore = now + graceTime
             outputs.append(.schedule(.request(own[index].id), at: own[index].notBefore))
         }
         own[index].state = .holding(needs)
@@ -187,7 +186,7 @@ extension Sync {
 
     /// A peer's digest shows that it has no version which is missing here.
     mutating func hasNothingNew(_ peer: ActorID, now: Instant) {
-        markCaughtUp(with: peer)
+        isNewcomer = false
         backlog.remove(peer)
         if !refusals.isEmpty { refusals.compared(with: PeerState(), of: peer, now: now) }
     }

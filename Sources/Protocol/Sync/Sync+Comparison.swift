@@ -89,9 +89,9 @@ extension Sync {
     // MARK: The server's side
 
     /// - Parameter isFirst: nothing has been written to the session yet.
-    mutating func answer(_ greeting: SyncFrame.Greeting, isFirst: Bool, at index: Int, ledger: VersionLedger, into outputs: inout [Output])
-    {
-        var writer = isFirst ? envelope.writer() : ByteWriter()
+    mutating func answer(_ greeting: SyncFrame.Greeting, isFirst: Bool, at index: Int, context: NodeContext, into outputs: inout [Output]) {
+        let ledger = context.ledger
+        var writer = isFirst ? firstResponse(to: greeting.actor, context: context) : ByteWriter()
         if greeting.fingerprint == ledger.fingerprint {
             served[index].state = .idle
             SyncFrame.equal.write(to: &writer)
@@ -167,10 +167,6 @@ extension Sync {
         _ state: PeerState, behind start: ByteWriter, at index: Int, ledger: VersionLedger, into outputs: inout [Output]
     ) {
         served[index].state = .idle
-        // The client has the same versions of every actor that the state omits.
-        if state.complete(of: actor).isEmpty, let client = served[index].actor, let versions = ledger[actor]?.complete {
-            outputs.append(.ownVersionsSeen(versions, at: client))
-        }
         var writer = start
         let frameBytes = chaos.point(.stateSplit) ? 64 : configuration.stateFrameBytes
         for frame in SyncFrame.StateFrame.frames(of: state, fingerprint: ledger.fingerprint, bytes: frameBytes) {

@@ -14,7 +14,7 @@ extension Sync {
         guard !catchUp.isIdle || isNewcomer, !catchUp.isOverflown else { return false }
         let id = chunk.id
         let isBehind =
-            catchUp.awaitsHistory(of: id.actor, before: id.version, isStarting: !hasCaughtUp, ledger)
+            catchUp.awaitsHistory(of: id.actor, before: id.version, isStarting: !caughtUp.isComplete, ledger)
             || isNewcomer && id.version > configuration.rangeVersions + (ledger[id.actor]?.contiguous ?? 0)
         // A revocation must not wait for the end of the catch-up.
         guard ControlTable.changed(by: chunk.body) != .clusterRecords else { return false }
@@ -36,7 +36,7 @@ extension Sync {
         guard !catchUp.isIdle, !context.applyQueue.hasGroups, arrived.isEmpty else { return }
         let expectsSession = isNewcomer && (isFetching || catchUp.broadcast.since.map { now - $0 < configuration.retryAfter } ?? false)
         let position = context.applyQueue.answeredFor
-        if let whole = catchUp.takeWhole(at: position, isStarting: !hasCaughtUp, expectsSession: expectsSession, context.ledger) {
+        if let whole = catchUp.takeWhole(at: position, isStarting: !caughtUp.isComplete, expectsSession: expectsSession, context.ledger) {
             release(whole, now: now, context: context, into: &outputs)
         }
     }
@@ -50,7 +50,7 @@ extension Sync {
 
     /// The apply queue had no room for a chunk from a session, so the current sessions will not have delivered everything.
     mutating func chunkWasDropped(_ id: ChunkID, now: Instant) {
-        if !hasCaughtUp { caughtUp.wasDropped(id, now: now) }
+        if !caughtUp.isComplete { caughtUp.wasDropped(id, now: now) }
         for index in own.indices { own[index].hasLostChunks = true }
     }
 

@@ -202,7 +202,7 @@ extension Sync {
         needs.putBack(wants)
         guard !needs.isEmpty else { return false }
         // Broadcast is probably about to deliver most of them.
-        own[index].notBefore = now + configuration.graceTime
+        own[index].notBefore = now + graceTime
         outputs.append(.schedule(.request(own[index].id), at: own[index].notBefore))
         own[index].state = .holding(needs)
         return true

@@ -47,10 +47,10 @@ extension Sync {
         case (.opened, .greeting(let greeting)):
             guard removals.barring(greeting.actor) == nil else { return reset(served[index].id, now: now, into: &outputs) }
             served[index].actor = greeting.actor
-            answer(greeting, isFirst: true, at: index, ledger: context.ledger, into: &outputs)
+            answer(greeting, isFirst: true, at: index, context: context, into: &outputs)
             // The client's digest may show that it has versions for this node too.
             if greeting.actor != actor { heard(greeting.fingerprint, from: greeting.actor, now: now, into: &outputs) }
-        case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, ledger: context.ledger, into: &outputs)
+        case (.comparing, .greeting(let greeting)): answer(greeting, isFirst: false, at: index, context: context, into: &outputs)
         case (.comparing(let isLast, let width), .sketch(let sketch, let canWiden)):
             guard width.map({ sketch.width == $0 }) ?? (sketch.width <= Sketch.widthLimit) else {
                 throw MalformedInput("a sketch with the unexpected width \(sketch.width)")
@@ -70,7 +70,7 @@ extension Sync {
         case (.opened, .request), (.comparing, .request), (.idle, .greeting), (.reading, .greeting), (.examining, .greeting), (_, .equal),
             (_, .refusal), (_, .state), (_, .chunk), (_, .empties), (_, .end), (_, .rows), (_, .sample), (_, .sketch),
             (_, .wider), (.estimatingSnapshot, .greeting), (.sendingSnapshot, .greeting), (.opened, .examine), (.comparing, .examine),
-            (_, .resumingRequest), (_, .part), (_, .keepAlive):
+            (_, .resumingRequest), (_, .part), (_, .keepAlive), (_, .standing):
             throw MalformedInput("unexpected frame")
         }
     }

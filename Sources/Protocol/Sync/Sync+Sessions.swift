@@ -12,7 +12,7 @@ extension Sync {
             guard session.isActive else {
                 // Only now can the next session with this server be opened.
                 if round.hasAdvanced { plan(at: max(now, earliestRound), into: &outputs) }
-                return
+                return hurryVerification(now: now, into: &outputs)
             }
             // The server closed the session early.
             outputs.append(.finish(id))
@@ -35,6 +35,7 @@ extension Sync {
             session.hasAsked = false
             incomplete.gotNothing(from: session.server.actor)
         }
+        if standing != nil, !session.hasResponded { caughtUp.noteSilence(of: session.server.actor, now: now) }
         if !session.asked.isEmpty { rates.record(session.response.meter, from: session.server.actor, now: now) }
         // A link that resets regularly would lose much of its time to pauses.
         end(session, restFor: session.wasProductive ? .zero : configuration.retryAfter, isComplete: false, now: now, into: &outputs)
@@ -65,6 +66,7 @@ extension Sync {
             perform(actions, now: now, into: &outputs)
         }
         if session.hasAsked { round.hasAsked = true }
+        hurryVerification(now: now, into: &outputs)
         let rest = max(rest, session.isCostly ? configuration.maximumInterval : .zero)
         if rest > .zero { self.rest(session.server.actor, until: now + rest) }
         if !peerDigests.differences.isEmpty { plan(at: max(now + jittered(configuration.settleTime), earliestRound), into: &outputs) }
@@ -86,6 +88,8 @@ extension Sync {
     mutating func received(_ id: SessionID, _ bytes: [UInt8], now: Instant, context: NodeContext, into outputs: inout [Output]) {
         outputs.append(.measure(.received(.sync, bytes: bytes.count)))
         if let index = own.firstIndex(where: { $0.id == id }) {
+            own[index].hasResponded = true
+            caughtUp.heard(from: own[index].server.actor)
             if own[index].isActive, chaos.point(.sessionAbandoned) { return reset(id, now: now, into: &outputs) }
             if own[index].liveness.unansweredBytes > 0 { own[index].wroteAt = own[index].liveness.heardAt }
             own[index].liveness = SessionLiveness(heardAt: now)

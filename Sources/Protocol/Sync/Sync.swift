@@ -60,8 +60,6 @@ public struct Sync {
         case arrived(Chunk)
         /// Chunks and empty versions for the apply queue that must be merged in one transaction.
         indirect case arrivedTogether(VersionGroup)
-        /// A comparison has shown that a peer has these of this node's own versions.
-        case ownVersionsSeen(IntervalSet, at: ActorID)
         case schedule(Timer, at: Instant)
         case notify(Notice)
         case measure(Measurement)
@@ -81,6 +79,11 @@ public struct Sync {
     let usesSnapshots: Bool
     /// True if this node sends and receives large chunks in parts.
     let usesParts: Bool
+    let tellsStanding: Bool
+    /// Nil unless the engine has set one.
+    var standing: SyncStanding?
+    /// The node has been told to stop.
+    var isLeaving = false
     var snapshotReceiver: SnapshotReceiver
     var snapshotSender: SnapshotSender
     var random: Random
@@ -88,9 +91,11 @@ public struct Sync {
     var peerDigests: DigestTracker
     var absent: AbsentVersions
     var sketcher = Sketcher()
+    /// The sessions that this node has opened, and those that peers have.
     var own: [ClientSession] = []
     var served: [ServedSession] = []
     var landing: [Landing] = []
+    /// The fetched versions that are held back until they can be merged together.
     var catchUp: CatchUp
     var refused = RefusedVersions()
     var refusals = RefusalTracker()
@@ -104,10 +109,9 @@ public struct Sync {
     var arrived = ReceivedVersions()
     /// The versions that broadcast is pulling. Sessions wait for them instead of requesting them.
     var pulled: [ActorID: IntervalSet] = [:]
-    /// The node has reported that it has caught up.
-    var hasCaughtUp = false
     /// The node started with an empty ledger and has not caught up with any peer yet.
     var isNewcomer: Bool
+    /// Which peers have shown that they have nothing more.
     var caughtUp: CaughtUpTracker
     var nextNumber: UInt64 = 0
     var round: Round
@@ -129,7 +133,9 @@ public struct Sync {
         var preferred: ActorID?
         var pause: Duration
         /// A member that came up and whose digest is not known yet.
-        var newcomer: ActorID?
+        var arrival: ActorID?
+        /// The peers that have had a session without the usual pause.
+        var hurried: [ActorID] = []
     }
 
     init(configuration: NodeConfiguration, fingerprint: Fingerprint, random: Random) {
@@ -139,6 +145,7 @@ public struct Sync {
         limits = configuration.limits
         usesSnapshots = configuration.sync.copyBytes > 0 && configuration.attributes.features.contains(.snapshots)
         usesParts = configuration.attributes.features.contains(.chunkParts)
+        tellsStanding = configuration.attributes.features.contains(.standings)
         snapshotReceiver = SnapshotReceiver(
             configuration: configuration.sync.validated, region: MemberTraits(configuration.attributes).region)
         snapshotSender = SnapshotSender(thresholdBytes: configuration.sync.copyBytes, limits: configuration.limits)
@@ -237,6 +244,8 @@ public struct Sync {
     /// nearly all sessions, and a slow member would be declared down under the load each time it returned. So only a few nodes sync with
     /// it, and the others notice through digests.
     mutating func memberUp(_ peer: ActorID, among members: Int, now: Instant, into outputs: inout [Output]) {
+        caughtUp.heard(from: peer)
+        if isVerifying { verify(arrived: peer, now: now, into: &outputs) }
         if members <= Membership.smallCluster || random.below(members) < Self.visitors { visit(peer, now: now, into: &outputs) }
     }
 
@@ -245,7 +254,7 @@ public struct Sync {
 
     /// Makes `peer` the server of the next round, unless another peer is known to have something new.
     mutating func visit(_ peer: ActorID, now: Instant, into outputs: inout [Output]) {
-        round.newcomer = peer
+        round.arrival = peer
         plan(at: max(now + settleTime, earliestRound), into: &outputs)
     }
 
@@ -258,12 +267,16 @@ public struct Sync {
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
         // A new peer's greeting or ping may have waited for this node to restart, while that peer caught up elsewhere. Only a session
         // shows whether it is still empty. A node that is new itself waits for more peers instead.
-        if !hasCaughtUp, digest == .zero, !caughtUp.awaitsBootstrap, peerDigests.coversVersions {
+        caughtUp.heard(from: peer)
+        if !caughtUp.isComplete, digest == .zero, !caughtUp.awaitsBootstrap, peerDigests.coversVersions {
             return visit(peer, now: now, into: &outputs)
         }
-        if round.newcomer == peer { round.newcomer = nil }
+        if round.arrival == peer { round.arrival = nil }
         if caughtUp.awaitsBootstrap { caughtUp.heardDigest(at: now) }
-        if peerDigests.covers(digest) { hasNothingNew(peer, now: now) }
+        if peerDigests.covers(digest) {
+            if standing == nil { markCaughtUp(with: peer) }
+            hasNothingNew(peer, now: now)
+        }
         guard let difference = peerDigests.heard(digest, from: peer, now: now) else { return }
         let due = max(difference.since + configuration.settleTime, earliestRound, now)
         // Draw the jitter only if it is needed. A round that is already due earlier stays where it is.
@@ -291,7 +304,11 @@ public struct Sync {
         if own.count >= limits.ownSessions { relieveSlowestSession(now: now) }
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
         if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
-        if own.count < limits.ownSessions, now >= earliestRound, !snapshotReceiver.excludesVersions, !chaos.point(.roundSkipped),
+        let mayOpen = own.count < limits.ownSessions && !snapshotReceiver.excludesVersions
+        if mayOpen, let server = chooseHurriedServer(members: context.members) {
+            round.lastOpened = now
+            open(server, now: now, context: context, into: &outputs)
+        } else if mayOpen, now >= earliestRound, !chaos.point(.roundSkipped),
             let server = chooseRemoteServer(now: now, members: context.members)
         {
             // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
@@ -305,12 +322,14 @@ public struct Sync {
             round.lastOpened = now
             open(server, now: now, context: context, into: &outputs)
         }
-        let isDifferent = !peerDigests.differences.isEmpty || round.newcomer != nil || audit.isHurried || !audit.suspects.isEmpty
+        let isDifferent =
+            !peerDigests.differences.isEmpty || round.arrival != nil || audit.isHurried || !audit.suspects.isEmpty
+            || isVerifying && context.members.count > 1
         let pause = isDifferent || snapshotReceiver.sought != nil || catchUp.isUnderway ? round.pause : configuration.maximumInterval
         plan(at: max(now + jittered(pause), earliestRound), into: &outputs)
     }
 
-    private func isAvailable(_ peer: ActorID) -> Bool {
+    func isAvailable(_ peer: ActorID) -> Bool {
         peer != actor && !restUntil.contains { $0.peer == peer } && !own.contains { $0.server.actor == peer }
     }
 
@@ -330,8 +349,8 @@ public struct Sync {
     }
 
     /// Prefers a peer with which a transfer was interrupted, then one whose digest has differed for a while, then a member that has just
-    /// come up. If no session has been opened for long, it picks any member, because digests arrive by chance and a small cluster should
-    /// not depend on that.
+    /// come up or is not verified yet. If no session has been opened for long, it picks any member, because digests arrive by chance
+    /// and a small cluster should not depend on that.
     private mutating func chooseServer(now: Instant, members: MemberTable) -> MemberRecord? {
         let preferred = round.preferred
         round.preferred = nil
@@ -345,10 +364,8 @@ public struct Sync {
             return random.element(of: next).flatMap(members.member)
         }
         if let choice = random.element(of: fresh.isEmpty ? ripe : fresh) { return members.member(choice.actor) }
-        if let newcomer = round.newcomer {
-            round.newcomer = nil
-            if isAvailable(newcomer), let member = members.member(newcomer) { return member }
-        }
+        if let arrival = round.arrival.take(), isAvailable(arrival), let member = members.member(arrival) { return member }
+        if isVerifying, let peer = random.element(of: unverifiedPeers(among: members)) { return peer }
         if let voter = audit.nextVoter(among: members, isAvailable) { return voter }
         guard audit.isHurried || (round.lastOpened.map { now - $0 >= configuration.maximumInterval } ?? true) else { return nil }
         guard let member = random.element(of: members), isAvailable(member.actor) else { return nil }

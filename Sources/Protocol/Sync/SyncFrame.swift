@@ -17,6 +17,7 @@ enum SyncFrame {
         case keepAlive = 14
         case part = 15
         // `TraceCarrier` uses 16.
+        case standing = 17
     }
 
     /// Client: its actor ID and the digest of its ledger.
@@ -55,6 +56,8 @@ enum SyncFrame {
     case keepAlive
     /// Server: a part of a chunk that is larger than the response.
     case part(ChunkPart)
+    /// Server: its standing, before its first response.
+    case standing(SyncStanding)
 
     struct Greeting: Hashable, Sendable {
         var actor: ActorID
@@ -118,6 +121,7 @@ enum SyncFrame {
             }
             return .resumingRequest(request, points)
         case .keepAlive: return .keepAlive
+        case .standing: return .standing(SyncStanding(rawValue: try reader.readByte()) ?? .unsynced)
         case .part:
             let (chunk, digest) = (try reader.readChunk(), try reader.readFingerprint())
             let size = try reader.readCount(limit: Int(Int32.max), of: "size of a chunk")
@@ -184,6 +188,9 @@ enum SyncFrame {
             }
         case .keepAlive:
             body.write(Kind.keepAlive.rawValue)
+        case .standing(let standing):
+            body.write(Kind.standing.rawValue)
+            body.write(standing.rawValue)
         case .part(let part):
             body.write(Kind.part.rawValue)
             body.write(part.chunk)

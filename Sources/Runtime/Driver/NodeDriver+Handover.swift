@@ -3,7 +3,7 @@ import PatinaProtocol
 
 /// The first step of a graceful stop.
 extension NodeDriver {
-    /// Completes `handedOver` once a peer has each of this node's writes, or waiting longer would not help.
+    /// Completes `handedOver` once a permanent member has everything that this node has, or waiting longer would not help.
     func handOver(timeout: Duration) {
         loop.preconditionCurrent()
         guard running != nil else { return handedOver.complete(()) }
@@ -14,7 +14,10 @@ extension NodeDriver {
         defer { handedOver.complete(()) }
         // A node that runs on its own has no peer to lose its writes to.
         guard let actor, expectsOthers || members.count > 1, let warning = outcome.warning else { return }
-        logger.warning("\(warning)", metadata: ["actor": "\(actor)", "versions": "\(outcome.listedVersions)"])
+        var metadata = ["actor": "\(actor)", "versions": outcome.listedVersions(of: actor)]
+        let others = outcome.unconfirmed.versionCount - (outcome.unconfirmed[actor]?.count ?? 0)
+        if others > 0 { metadata["written_by_others"] = "\(others)" }
+        logger.warning("\(warning)", metadata: metadata)
     }
 }
 
@@ -22,24 +25,25 @@ extension HandoverOutcome {
     /// The maximum number of version ranges in the log.
     private static let listedRanges = 16
 
-    /// Nil if all writes were handed over.
+    /// Nil if everything was handed over.
     var warning: String? {
         let cause: String
         switch reason {
         case .complete: return nil
-        case .noPeer: cause = "no peer is reachable"
+        case .noPeer: cause = "no peer is reachable that is permanent and keeps running"
         case .stalled: cause = "the transfer made no progress"
         case .timedOut: cause = "the shutdown period expired (raise perf.shutdown_timeout)"
         }
-        let subject = unconfirmed.count == 1 ? "1 transaction" : "\(unconfirmed.count) transactions"
+        let subject = unconfirmed.versionCount == 1 ? "1 transaction" : "\(unconfirmed.versionCount) transactions"
         return "shutdown: no peer has confirmed \(subject) of this node, because \(cause). To avoid losing data, keep its database and "
             + "start it again"
     }
 
-    /// The newest of the unconfirmed versions.
-    var listedVersions: String {
+    /// The newest of a writer's unconfirmed versions.
+    func listedVersions(of actor: ActorID) -> String {
+        let all = unconfirmed[actor] ?? IntervalSet()
         var newest = IntervalSet()
-        for range in unconfirmed.ranges.suffix(Self.listedRanges) { newest.insert(range) }
-        return newest == unconfirmed ? "\(newest)" : "\(newest) and older ones"
+        for range in all.ranges.suffix(Self.listedRanges) { newest.insert(range) }
+        return newest == all ? "\(newest)" : "\(newest) and older ones"
     }
 }

@@ -88,9 +88,10 @@ extension NodeDriver {
         hosts[actor]?.reportedAt = time(of: ownHealth.sampledAt ?? now)
         var obstacles = monitor?.obstacles(among: members, isAlone: isAlone) ?? []
         if let alone = observation?.isolationProblem { obstacles.append(alone) }
-        obstacles += controllers?.availability.symptoms.map(\.text) ?? []
-        hosts[actor]?.obstacles = removalProblem.map { [$0] } ?? obstacles
-        hosts[actor]?.isRemoved = removalProblem != nil
+        obstacles += controllers?.obstacles ?? []
+        let removal = controllers?.view.removal
+        hosts[actor]?.obstacles = removal.map { [$0] } ?? obstacles
+        hosts[actor]?.isRemoved = removal != nil
         hosts[actor]?.lags = monitor?.origins.lags(now: now) ?? []
         hosts[actor]?.lagTotals = monitor?.origins.totals ?? [:]
         return hosts.values.sorted { $0.member.member.record.actor < $1.member.member.record.actor }

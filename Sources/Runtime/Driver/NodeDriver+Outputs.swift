@@ -39,11 +39,11 @@ extension NodeDriver {
                 if isAwaited { await link.preparation.wait()?() }
                 loop.execute { [weak self] in self?.notify(.prepared) }
             }
-        case .publish(let availability):
-            link.board.publish(availability)
-            if availability.isReady { link.ready.complete(()) }
+        case .publish(let view):
+            running?.writer.follow(view)
+            link.board.publish(view)
+            if view.isReady { link.ready.complete(()) }
         case .publishHosts(let changes): link.board.publish(changes)
-        case .delayWrites(let isDelaying): running?.writer.updateState { $0.queue.delayLocal(isDelaying) }
         case .migration(.send(let bytes, let address)): transmit(bytes, to: address)
         case .migration(.decided(let decision)): running?.writer.migrations.decide(decision)
         case .report: if ownHealth.findings != nil { report() }

@@ -15,8 +15,6 @@ extension NodeDriver.Start {
 
 /// Adds what the transport knows about certificates to the register of known hosts.
 extension NodeDriver {
-    var removalProblem: String? { controllers?.removalProblem }
-
     /// Called every few seconds.
     func noteObservedKeys() {
         guard let register = controllers?.register else { return }

@@ -56,7 +56,7 @@ extension NodeDriver {
         status?.counters = monitor.counters
         status?.copy = monitor.snapshots.progress
         if let compression { status?.compression = compression.counters }
-        status?.hasCaughtUp = controllers?.readiness.hasCaughtUp == true
+        status?.hasCaughtUp = controllers?.view.isComplete == true
         return status
     }
 }

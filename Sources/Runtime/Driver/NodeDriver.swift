@@ -373,7 +373,7 @@ final class NodeDriver: @unchecked Sendable {
         case .resolveClone(let resolution): if let writer = running?.writer { carryOut(resolution, writer, logger) }
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp: monitor?.catchUpFilter.beginCounting(at: now)
-        case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot, .lease: break
+        case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot, .lease, .level, .recordsArrived: break
         }
     }
 
@@ -404,9 +404,7 @@ final class NodeDriver: @unchecked Sendable {
     func askForPosition(of member: ActorID, _ promise: OneShot<VersionSets>) {
         loop.preconditionCurrent()
         guard let number = waits.addQuestion(to: member, promise) else { return }
-        var request = ConfirmationRequest(number: number, version: 0, wanted: .all, patience: .zero)
-        request.positionOf = member
-        deliver(.commanded(.confirm(request)))
+        send(.askForPosition(of: member, number: number))
     }
 
     /// Asks peers to confirm a version of this node. The request's `number` is assigned here.

@@ -12,12 +12,10 @@ extension NodeRuntime {
 
     /// Whether queries see everything that this node's peers knew when it started. Once true, it stays true unless it is removed.
     public func hasCaughtUp() async -> Bool {
-        guard availability.current.removal == nil, let readiness = await ask({ $0.controllers?.readiness }) ?? nil else { return false }
-        guard !readiness.isReady, readiness.isStandalone else { return readiness.isReady }
+        guard let view = await ask({ $0.controllers?.view }) ?? nil, view.phase != .removed else { return false }
+        guard !view.isReady, view.evidence == .noPeers else { return view.isReady }
         return await driver.link.ready.wait(atMost: Self.standaloneTimeout) != nil
     }
-
-    package func hasSyncedWithPeers() async -> Bool { await ask { $0.controllers?.readiness.isPreparedWithPeers == true } == true }
 
     package var availability: AvailabilityBoard { driver.link.board }
 

@@ -118,7 +118,7 @@ public final class NodeRuntime: Sendable {
         do {
             opened = try await WriterThread.open(
                 configuration.location, options: storeOptions, bounds: configuration.writer,
-                maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal
+                maintenance: configuration.maintenance, watchdog: watchdog, fatal: fatal, imageExit: configuration.imageExit
             ) { store in configuration.quarantine.map(store.guardWork) }
         } catch {
             watchdog.stop()
@@ -207,16 +207,16 @@ public final class NodeRuntime: Sendable {
     /// - Throws: `.busy` if the queue is full, `.interrupted` after the timeout, `.closed` after `shutdown()`, or SQLite's error. Nothing
     ///   was changed then.
     public func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
-        try await transact(statements, by: nil, timeout: timeout)
+        try await transact(statements, .application, by: nil, timeout: timeout)
     }
 
-    func transact(_ statements: [Statement], by bearer: Bearer?, timeout: Duration?, span: CommitSpan? = nil) async throws(StoreError)
-        -> TransactionOutcome
-    {
+    func transact(
+        _ statements: [Statement], _ kind: WriteKind = .application, by bearer: Bearer?, timeout: Duration?, span: CommitSpan? = nil
+    ) async throws(StoreError) -> TransactionOutcome {
         let id = JobID.next()
         let result: Result<TransactionOutcome, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                transact(id, statements, by: bearer, timeout: timeout, span: span) { continuation.resume(returning: $0) }
+                transact(id, statements, kind, by: bearer, timeout: timeout, span: span) { continuation.resume(returning: $0) }
                 // The cancellation handler may have run before the transaction was queued.
                 if Task.isCancelled { writer.cancel(id) }
             }
@@ -232,12 +232,12 @@ public final class NodeRuntime: Sendable {
     /// - Parameter key: an idempotency key. A transaction that is resent with the same key runs only once.
     /// - Returns: a function that interrupts the transaction if it has not committed yet.
     func transact(
-        _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
-        timeout: Duration?, span: CommitSpan? = nil,
+        _ statements: [Statement], _ kind: WriteKind = .application, key: RequestKey? = nil, by bearer: Bearer? = nil,
+        if conditions: WriteConditions? = nil, timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
         let id = JobID.next()
-        transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
+        transact(id, statements, kind, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
             // A transaction that the shutdown rolled back is reported as `.closed`, so that the client retries on another node.
             if case .failure(.interrupted) = result, isEnding.withLock({ $0 }) { answer(.failure(.closed)) } else { answer(result) }
         }
@@ -245,12 +245,12 @@ public final class NodeRuntime: Sendable {
     }
 
     private func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer?, if conditions: WriteConditions? = nil,
-        timeout: Duration?, span: CommitSpan? = nil,
+        _ id: JobID, _ statements: [Statement], _ kind: WriteKind, key: RequestKey? = nil, by bearer: Bearer?,
+        if conditions: WriteConditions? = nil, timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         let answer = span?.ending(before: answer) ?? answer
-        writer.transact(id, statements, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
+        writer.transact(id, statements, kind, key: key, by: bearer, if: conditions, timeout: timeout, span: span) { [self] result in
             if case .failure(let error) = result { transactionFailed(error) }
             writer.schemaWatch.hold(result, of: id, timeout: timeout, answer: answer)
         }
@@ -371,7 +371,7 @@ public final class NodeRuntime: Sendable {
         let quiet = min(timeout, ShutdownTimeout.quietHandover)
         if await driver.handedOver.wait(atMost: quiet) == nil, quiet < timeout {
             let seconds = (timeout - quiet).components.seconds
-            logger.notice("shutdown: waiting up to \(seconds) s for this node's writes to reach a peer")
+            logger.notice("shutdown: waiting up to \(seconds) s for this node's data to reach a peer")
         }
         _ = await driver.handedOver.wait(atMost: timeout - quiet + ShutdownTimeout.question)
     }

@@ -58,6 +58,8 @@ public struct RuntimeConfiguration: Sendable {
     package var availability = AvailabilitySettings()
     /// The owner will call `NodeRuntime.prepare(with:)`, and the node is not ready before that.
     package var awaitsPreparation = false
+    /// Set for the first start after the host was set up for a cluster.
+    package var imageExit: ImageExit?
     /// Runs on a thread of its own once the database is open, before the node contacts any peer.
     package var willStart: (@Sendable (OpenedDatabase) -> Void)?
     /// Nil: revocations and the cluster identity are kept only in the database.

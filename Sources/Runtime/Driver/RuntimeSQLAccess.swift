@@ -16,18 +16,20 @@ struct RuntimeSQLAccess: SQLAccess {
     /// Nil for the anonymous principal.
     let bearer: Bearer?
     var parentSpan: ActiveSpan?
+    var kind = WriteKind.application
 
-    func traced(under span: ActiveSpan) -> Self { Self(node: node, bearer: bearer, parentSpan: span) }
+    func traced(under span: ActiveSpan) -> Self { Self(node: node, bearer: bearer, parentSpan: span, kind: kind) }
+    func writing(_ kind: WriteKind) -> Self { Self(node: node, bearer: bearer, parentSpan: parentSpan, kind: kind) }
 
     func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
-        try await node.transact(statements, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init))
+        try await node.transact(statements, kind, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init))
     }
 
     func transact(
         _ statements: [Statement], key: RequestKey?, timeout: Duration?,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
-        node.transact(statements, key: key, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init), answer: answer)
+        node.transact(statements, kind, key: key, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init), answer: answer)
     }
 
     func query(_ statement: Statement, timeout: Duration?) async throws(StoreError) -> RowBatches {

@@ -1,4 +1,5 @@
 import PatinaAccess
+import PatinaHost
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -26,6 +27,7 @@ struct WriterJob: Sendable {
     var leaseHolder: String?
     /// The job stores data from a peer.
     var isMerge = false
+    var kind = WriteKind.application
     /// Set for the transaction of a session.
     var conditions: WriteConditions?
     /// Set for a sampled transaction.
@@ -56,11 +58,27 @@ struct WriterJob: Sendable {
 struct WriterQueue: Sendable {
     enum Lane: Sendable, CaseIterable { case control, local, operation }
 
+    /// What the host's view says about local jobs.
+    struct Gate: Equatable, Sendable {
+        private let delays: (application: Bool, builtIn: Bool)
+        private let refusal: StoreError?
+
+        init(_ view: HostView = HostView()) {
+            (delays, refusal) = ((view.delaysWrites(toBuiltInTables: false), view.delaysWrites(toBuiltInTables: true)), view.writeRefusal)
+        }
+
+        static func == (left: Self, right: Self) -> Bool { left.delays == right.delays && left.refusal == right.refusal }
+
+        func delays(_ job: WriterJob) -> Bool { job.kind == .application ? delays.application : delays.builtIn }
+        func refusal(of job: WriterJob) -> StoreError? { job.kind == .services ? nil : refusal }
+    }
+
+    private(set) var gate = Gate()
     private let bounds: WriterLimits
     private var control = Queue<WriterJob>()
     private var local = Queue<WriterJob>()
-    /// Takes the place of `local` while writes are delayed. Its jobs do not count as waiting, so that merges do not yield to them.
-    private var delayed: Queue<WriterJob>?
+    /// The local jobs that `gate` delays. They do not count as waiting, so that merges do not yield to them.
+    private var delayed: [WriterJob] = []
     private var operations = Queue<WriterJob>()
     /// A store task that yielded. It runs before the rest of its lane.
     private var returned: WriterJob?
@@ -93,7 +111,7 @@ struct WriterQueue: Sendable {
     private var hasOperations: Bool { returned != nil || !operations.isEmpty }
     /// Local transactions that wait.
     var localCount: Int { local.count }
-    var delayedCount: Int { (delayed?.count ?? 0) + parked.count }
+    var delayedCount: Int { delayed.count + parked.count }
     /// When the next parked job is due.
     var nextRetry: Instant? { parked.lazy.map(\.due).min() }
 
@@ -116,15 +134,18 @@ struct WriterQueue: Sendable {
         parked.removeAll { $0.due <= limit }
     }
 
-    /// Keeps new local jobs from running, or lets them run in the order of their arrival.
-    mutating func delayLocal(_ isDelaying: Bool) {
-        if isDelaying { delayed = delayed ?? Queue() } else { for job in removeDelayed() { local.append(job) } }
+    /// Lets the jobs that are no longer delayed run in the order of their arrival, and returns those that are refused.
+    mutating func setGate(_ new: Gate) -> [WriterJob] {
+        let all = Array(local) + delayed
+        (gate, local, delayed) = (new, Queue(), [])
+        for job in all where new.refusal(of: job) == nil { enqueue(job) }
+        return all.filter { new.refusal(of: $0) != nil }
     }
 
-    /// Ends the delay, and returns its jobs and the parked ones instead of running them.
+    /// Returns the delayed jobs and the parked ones instead of running them.
     mutating func removeDelayed() -> [WriterJob] {
-        defer { parked = [] }
-        return parked.map(\.job) + (delayed.take().map { Array($0) } ?? [])
+        defer { (parked, delayed) = ([], []) }
+        return parked.map(\.job) + delayed
     }
 
     /// False when the lane is full.
@@ -133,14 +154,16 @@ struct WriterQueue: Sendable {
         case .control:
             control.append(job)
         case .local:
-            guard local.count + (delayed?.count ?? 0) < bounds.local else { return false }
-            if delayed == nil { local.append(job) } else { delayed?.append(job) }
+            guard local.count + delayed.count < bounds.local else { return false }
+            enqueue(job)
         case .operation:
             guard operations.count < bounds.operations else { return false }
             operations.append(job)
         }
         return true
     }
+
+    private mutating func enqueue(_ job: WriterJob) { if gate.delays(job) { delayed.append(job) } else { local.append(job) } }
 
     /// Requeues a store task that yielded before it was done.
     mutating func putBack(_ operation: WriterJob) {
@@ -193,7 +216,7 @@ struct WriterQueue: Sendable {
     /// Removes a queued local transaction; nil if it is not in the queue.
     mutating func removeLocal(_ id: JobID) -> WriterJob? {
         if let index = parked.firstIndex(where: { $0.job.id == id }) { return parked.remove(at: index).job }
-        if let index = delayed?.firstIndex(where: { $0.id == id }) { return delayed?.remove(at: index) }
+        if let index = delayed.firstIndex(where: { $0.id == id }) { return delayed.remove(at: index) }
         guard let index = local.firstIndex(where: { $0.id == id }) else { return nil }
         return local.remove(at: index)
     }

@@ -106,7 +106,7 @@ final class WriterThread: Sendable {
     /// - Parameter fatal: completed on a fatal storage error.
     static func open(
         _ location: StoreLocation, options: StoreOptions, bounds: WriterLimits,
-        maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>,
+        maintenance: MaintenanceConfiguration, watchdog: Watchdog, fatal: OneShot<StoreError>, imageExit: ImageExit? = nil,
         guardWork: @escaping @Sendable (Store) -> Void = { _ in }
     ) async throws(StoreError) -> Opened {
         let result: Result<Opened, StoreError> = await withCheckedContinuation { continuation in
@@ -114,6 +114,13 @@ final class WriterThread: Sendable {
                 let store: Store
                 let opened: Opened
                 do throws(StoreError) {
+                    if let imageExit {
+                        var quiet = options
+                        quiet.feed = nil
+                        let old = try Store(location, options: quiet, guardWork: guardWork)
+                        defer { old.close() }
+                        _ = try old.leaveImage(imageExit)
+                    }
                     store = try Store(location, options: options, guardWork: guardWork)
                     do throws(StoreError) {
                         try store.watchClock(against: bootTime)
@@ -244,8 +251,8 @@ final class WriterThread: Sendable {
     ///   - timeout: the limit for each statement, and for encoding the changes as a version. The commit has no limit.
     ///   - answer: called once, on the writer thread in commit order, or immediately if the transaction is refused.
     func transact(
-        _ id: JobID, _ statements: [Statement], key: RequestKey? = nil, by bearer: Bearer? = nil, if conditions: WriteConditions? = nil,
-        timeout: Duration?, span: CommitSpan? = nil,
+        _ id: JobID, _ statements: [Statement], _ kind: WriteKind = .application, key: RequestKey? = nil, by bearer: Bearer? = nil,
+        if conditions: WriteConditions? = nil, timeout: Duration?, span: CommitSpan? = nil,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         if let timeout, timeout <= .zero { return answer(.failure(.interrupted)) }
@@ -254,7 +261,7 @@ final class WriterThread: Sendable {
             answer(result)
         }
         var job = WriterJob(id: id, timeout: timeout, work: work, abandon: { answer(.failure($0)) }, bearer: bearer)
-        (job.conditions, job.span) = (conditions, span)
+        (job.conditions, job.span, job.kind) = (conditions, span, kind)
         submit(job, to: .local)
     }
 
@@ -319,10 +326,20 @@ final class WriterThread: Sendable {
             case (.stopping, _), (.draining, .local):
                 return .closed
             case (.running, _), (.draining, .control), (.draining, .operation):
+                if lane == .local, let refusal = state.queue.gate.refusal(of: job) { return refusal }
                 return state.queue.append(job, to: lane) ? nil : .busy(message: "too many transactions are waiting for the database")
             }
         }
         if let refusal { job.abandon(refusal) }
+    }
+
+    /// Delays, releases or refuses local transactions.
+    func follow(_ view: HostView) {
+        let gate = WriterQueue.Gate(view)
+        guard state.withLock({ $0.queue.gate != gate }) else { return }
+        var refused: [WriterJob] = []
+        updateState { refused = $0.queue.setGate(gate) }
+        for job in refused { job.abandon(gate.refusal(of: job) ?? .closed) }
     }
 
     /// Cancels a transaction. One whose statements have already finished still commits.

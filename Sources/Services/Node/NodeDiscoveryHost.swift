@@ -62,7 +62,7 @@ package struct NodeDiscoveryHost: DiscoveryHost {
     /// The listener has already authorized the caller and the statements are the registry's own, so only the caller's name is passed on.
     package func transact(_ statements: [Statement]) async throws(StoreError) -> UInt64? {
         let sql = node.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous)
-        return try await sql.transact(statements, timeout: Self.timeouts.write).version
+        return try await sql.writing(.services).transact(statements, timeout: Self.timeouts.write).version
     }
 
     package func query(_ statement: Statement) async throws(StoreError) -> RowStream {

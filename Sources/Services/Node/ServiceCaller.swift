@@ -27,6 +27,9 @@ package struct ServiceCaller: Sendable {
         bearer.rights.administers ? nil : "the token \(bearer.rights.name) lacks the right administer"
     }
 
+    /// See `TokenBearer.delay`.
+    package func delay(_ resume: @escaping @Sendable () -> Void) -> Bool { bearer.delay(resume) }
+
     /// See `TokenBearer.watch`.
     package func watch(_ body: @escaping @Sendable () -> Void) -> @Sendable () -> Void { bearer.watch(body) }
 

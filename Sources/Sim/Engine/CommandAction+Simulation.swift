@@ -8,7 +8,7 @@ extension CommandAction: SimulatedFault {
         for host in nodes.map({ simulation.hosts[$0] }) {
             if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
-                let agents = simulation.agents, let availability = process.core.controllers?.availability.current
+                let agents = simulation.agents, let availability = process.core.controllers?.view
             else { continue }
             let (mark, random) = (firing * simulation.hosts.count + host.index, Random(seed: seed).fork("node", UInt64(host.index)))
             LeasedTransaction(simulation: simulation, host: host, process: process) {
@@ -42,7 +42,7 @@ private struct SimulatedClient {
     let host: SimulatedHost
     let process: Process
     let store: Store
-    let availability: Availability
+    let availability: HostView
     let checks: AgentChecks
     /// A number that no other command has.
     let mark: Int
@@ -52,7 +52,13 @@ private struct SimulatedClient {
 
     /// Returns nil if the front end would refuse the command, or make it wait.
     mutating func run(_ command: CommandAction.Command, schema: SharedSchemaChecker?) throws(StoreError) -> TransactionOutcome? {
-        switch command {
+        let isBuiltIn =
+            switch command {
+            case .keyWrite, .keyPut, .tokenChange: true
+            case .serialInsert, .tableDrop: false
+            }
+        guard !process.delaysWrites(toBuiltInTables: isBuiltIn), process.writeRefusal == nil else { return nil }
+        return switch command {
         case .keyWrite: try writeRandomKey()
         case .keyPut(let key, let value): try write(value, to: key)
         case .serialInsert(let width): try insert(Serial(key: AgentTables.serial(width).name, width: width))
@@ -74,7 +80,7 @@ private struct SimulatedClient {
     }
 
     private func write(_ value: String?, to key: String) throws(StoreError) -> TransactionOutcome? {
-        guard availability.hasSynced else { return nil }
+        guard availability.mayAnswer else { return nil }
         let cell = value.map { KeyValueCell(Array($0.utf8)) }
         let statements = KeyValueTable.write(cell, to: Array(key.utf8), now: wall, retention: host.settings.keyRetention)
         do throws(StoreError) {
@@ -105,7 +111,7 @@ private struct SimulatedClient {
     }
 
     private mutating func changeToken() throws(StoreError) -> TransactionOutcome? {
-        guard availability.hasSynced, availability.removal == nil else { return nil }
+        guard availability.mayAnswer, availability.removal == nil else { return nil }
         let name = "token-\(random.below(CommandAction.tokenCount))"
         let ledger = TokenLedger<SimulatedSecret>(try store.clusterRecords(of: .token))
         let lineages = ledger.secrets.filter { $0.name == name }.map(\.lineage)

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimDisk
 import PatinaStore
@@ -21,6 +22,17 @@ struct HostCloning {
         host.schemaChange = source.schemaChange
         simulation.sharedIdentities.insert(source.identity)
         simulation.losses.databases[host.index] = simulation.losses.databases[source.index]
+    }
+
+    /// Gives an empty disk the database of the machine image, in which an agent has run once, and then does what `patina init` causes.
+    func instantiateImage(at host: SimulatedHost, _ location: StoreLocation, _ options: StoreOptions) throws(StoreError) {
+        var (options, identities) = (options, Random(seed: 0).fork("image"))
+        (options.identity, options.feed) = (ActorID.random(using: &identities), nil)
+        try Store(location, options: options).close()
+        let store = try Store(location, options: options)
+        defer { store.close() }
+        if host.settings.machine.mutant != .imageIdentityKept { _ = try store.leaveImage(host.isFirst ? .founding : .joining) }
+        host.isImageInstance = false
     }
 
     /// Adopts the actor ID of the host's database, which may have changed with the disk.

@@ -11,7 +11,9 @@ extension MigrationAction: SimulatedFault {
                 let reason = host.isUp && host.pausedBy == 0 ? "did not finish it" : "was not running"
                 simulation.referee.noteRefusal(of: firing, "node:\(host.index) \(reason)", replacing: false)
             }
-            guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands else { continue }
+            guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
+                !process.delaysWrites(), process.writeRefusal == nil
+            else { continue }
             var client = MigratingClient(simulation: simulation, host: host, process: process, store: store, firing: firing)
             do throws(StoreError) { try client.choose(from: source) } catch {
                 client.failed(error)

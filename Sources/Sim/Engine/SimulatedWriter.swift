@@ -41,7 +41,7 @@ struct SimulatedWriter {
     private func enqueue(_ transaction: PlannedTransaction, of client: (any LeaseClient)?) {
         // An interactive client may give up by itself.
         if client == nil { simulation.agents?.recovery.sent(.write, to: host) }
-        guard let process = host.process, !process.isStopping, host.waiting.count < Self.waitingLimit else {
+        guard let process = host.process, !process.isStopping, process.writeRefusal == nil, host.waiting.count < Self.waitingLimit else {
             client?.ended(.failure(.closed))
             return simulation.refuse(at: host)
         }

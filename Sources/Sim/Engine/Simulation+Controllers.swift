@@ -16,14 +16,14 @@ extension Simulation {
                 if case .write = job.work { schedule(.job(job), at: host, write(at: host)) } else { schedule(.job(job), at: host) }
             case .wake(let instant): schedule(.wake, at: host, max(instant, clock.now))
             case .prepare: if let services = host.services { services.controller.prepare() } else { schedule(.preparation, at: host) }
-            case .publish(let availability):
-                agents?.availability.published(availability, by: host)
-                host.services?.catalogue.availability.publish(availability)
-            case .publishHosts(let changes): host.services?.catalogue.availability.publish(changes)
-            case .delayWrites(let isDelaying):
-                process.agent?.delaysWrites = isDelaying
+            case .publish(let view):
+                let wasDelaying = process.delaysWrites()
+                process.agent?.view = view
+                agents?.availability.published(view, by: host)
+                host.services?.catalogue.availability.publish(view)
                 // A stopping agent refuses the transactions that it has delayed.
-                if !process.isStopping { scheduleCommit(at: host) }
+                if wasDelaying, !process.isStopping { scheduleCommit(at: host) }
+            case .publishHosts(let changes): host.services?.catalogue.availability.publish(changes)
             case .migration(.send(let bytes, let address)): transport.sendMessage(bytes, from: host, to: address)
             case .migration(.decided(let decision)): host.whenWriterIsFree { process.agent?.migration.resume.take()?(decision) }
             case .report: sendHealthReport(at: host)

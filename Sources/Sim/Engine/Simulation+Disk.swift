@@ -84,6 +84,7 @@ extension Simulation {
                 if !isSpared {
                     faultEffects.mark(firing)
                     replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor)
+                    host.isImageInstance = action.isImage
                 }
             }
         }

@@ -44,6 +44,7 @@ extension Simulation {
                 options.template = try storeTemplate()
                 options.pages = host.anchor?.pages
             }
+            if host.isImageInstance { try HostCloning(simulation: self).instantiateImage(at: host, location, options) }
             let store = try Store(location, options: options)
             if agents != nil { try store.watchClock { [clock] in clock.now.nanoseconds } }
             let isPostponed = try HostSettings.postpones(
@@ -59,7 +60,9 @@ extension Simulation {
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
             host.process = Process(core: core, store: store, queries: queries)
             if agents != nil {
-                host.process?.agent = AgentProcess(settings, database, isFounder: host.isFirst, file: host.identityFile, now: clock.now)
+                var salts = host.nodeRandom.fork("salt", UInt64(host.processID))
+                host.process?.agent = AgentProcess(
+                    settings, database, isFounder: host.isFirst, file: host.identityFile, salt: salts.next(), now: clock.now)
             }
             if agents != nil, sqlRunner != nil || scenario.origin != nil { host.openSession(on: store, dialect: scenario.dialect) }
             store.migrations.broker = host.process?.agent?.migration.take
@@ -97,7 +100,8 @@ extension Simulation {
         if let mutant { injector.mutate(&configuration, by: mutant) }
         let core = Host(
             settings, configuration, database, host.environment(store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
-        if host.settings.machine.mutant == .handoverSampled { core.node.sampleHandover() }
+        if host.settings.machine.mutant == .handoverSampled { core.node.mutateHandover(.sampled) }
+        if host.settings.machine.mutant == .handoverOfOwnVersions { core.node.mutateHandover(.ownVersionsOnly) }
         if host.settings.machine.mutant == .positionsEmpty { core.node.ignorePositions() }
         // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { core.node.hideMembers() }

@@ -32,7 +32,7 @@ extension Simulation {
 
     /// Schedules one commit for all waiting transactions.
     func scheduleCommit(at host: SimulatedHost) {
-        guard !host.isAwaited, !host.waiting.isEmpty, host.process?.agent?.delaysWrites != true else { return }
+        guard !host.isAwaited, !host.waiting.isEmpty, host.process?.delaysWrites() != true else { return }
         host.isAwaited = true
         if let dialogue = host.waiting[0].dialogue { host.diskFree = max(clock.now, host.diskFree) + dialogue.remainingThink }
         timeline.heap.push(.transactionFinishes(host: host.index, processID: host.processID), at: write(at: host).nanoseconds)

@@ -277,7 +277,7 @@ public final class Simulation {
         case .caughtUp:
             referee.metrics.caughtUp(host.index)
             agents?.availability.caughtUp(host)
-        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease: break
+        case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease, .level, .recordsArrived: break
         }
     }
 

@@ -107,7 +107,7 @@ struct WorkloadClient {
     }
 
     private func write(_ cell: KeyValueCell?, to key: String) {
-        guard host.process?.core.controllers?.availability.current.hasSynced == true else { return simulation.refuse(at: host) }
+        guard host.process?.core.controllers?.view.mayAnswer == true else { return simulation.refuse(at: host) }
         // That check knows only the writes of faults.
         simulation.agents?.keys.exempt(key)
         var transaction = transaction

@@ -65,8 +65,8 @@ extension [KnownHost] {
 
     /// The hosts that a rotation waits for. One that is down may be a signer, or run a release that cannot follow the rotation later.
     var indispensable: [KnownHost] {
-        let taken = Set(filter(\.isPresent).map(\.address))
-        return filter { $0.isPresent || !$0.isEphemeral && !taken.contains($0.address) }
+        let successors = Successors(filter(\.isPresent).map { ($0.address, $0.name) })
+        return filter { $0.isPresent || !$0.isEphemeral && !successors.replace($0.address, named: $0.name) }
     }
 
     /// The hosts that can tell `asker` whether these signers are revoked.

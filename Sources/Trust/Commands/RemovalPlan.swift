@@ -50,7 +50,7 @@ package struct RemovalPlan {
         package var name: String?
         package var address: Address?
         /// Nil for a host that is no longer a member.
-        var verdict: HostVerdict?
+        var fate: HostFate?
         var keys: [PublicKeyID] = []
         var keysInUse: [PublicKeyID] = []
         /// The keys that it advertises and has also used in a connection with this node.
@@ -59,18 +59,18 @@ package struct RemovalPlan {
         /// Its earliest permanent removal.
         package var removal: HostRemoval?
 
-        var isPresent: Bool { verdict == .alive || verdict == .suspect }
+        var isPresent: Bool { fate == .alive || fate == .suspect }
         var label: String { name ?? address?.description ?? "\(actor)" }
 
         /// It is a member, or is expected to return as one.
-        private var isExpected: Bool { verdict != nil && verdict != .replaced }
+        private var isExpected: Bool { fate != nil && fate != .replaced }
 
         /// Whether this host would be locked out unintentionally if its key were revoked together with another host.
         ///
         /// - Parameter isExplicit: the operator has passed the certificate with this key.
         fileprivate func isHarmed(byRevoking key: PublicKeyID, of removed: Candidate?, isExplicit: Bool) -> Bool {
             guard actor != removed?.actor, keysInUse.contains(key) else { return false }
-            if isPresent || verdict == .unheard { return true }
+            if isPresent || fate == .unheard { return true }
             if removal != nil || isExplicit && !isExpected { return false }
             if let removed, name != nil, name == removed.name {
                 // A reinstalled host may keep its certificate. Only the later installation needs it.
@@ -82,7 +82,7 @@ package struct RemovalPlan {
         }
 
         fileprivate var summary: String {
-            let state = verdict.map { "\($0)" } ?? (removal == nil ? "forgotten" : "removed")
+            let state = fate.map { "\($0)" } ?? (removal == nil ? "forgotten" : "removed")
             return "\(actor) (\([name, address?.description, state].compactMap(\.self).joined(separator: ", ")))"
         }
     }
@@ -108,8 +108,8 @@ package struct RemovalPlan {
         if let host, !request.isForced, host.actor == cluster.actor {
             throw Refusal(text: "\(host.label) is this host: add --force to remove it, or stop it and run the command on another host")
         }
-        if let host, !request.isForced, host.isPresent || host.verdict == .unheard {
-            let state = host.verdict == .alive ? "is alive" : "may still be alive"
+        if let host, !request.isForced, host.isPresent || host.fate == .unheard {
+            let state = host.fate == .alive ? "is alive" : "may still be alive"
             throw Refusal(
                 text: "\(host.label) \(state): stop its agent first, so that it hands over its writes, or add --force. "
                     + "A host that has just failed counts as down after a few seconds")
@@ -154,10 +154,10 @@ package struct RemovalPlan {
             if removal.isPermanent { (host.removal, host.keys) = (removal, host.keys + removal.keys) }
             all[removal.actor] = host
         }
-        for (report, verdict) in zip(status.hosts, HostVerdict.of(status.hosts)) {
+        for report in status.hosts {
             let member = report.member.member
             var host = all[member.record.actor] ?? Candidate(actor: member.record.actor)
-            (host.name, host.address, host.verdict) = (member.attributes.host ?? host.name, member.record.address, verdict)
+            (host.name, host.address, host.fate) = (member.attributes.host ?? host.name, member.record.address, report.fate)
             if report.isSelf { (host.keys, host.keysInUse) = (status.register.ownKeys, status.register.ownKeys) }
             all[host.actor] = host
         }
@@ -176,19 +176,19 @@ package struct RemovalPlan {
         let shown = String(text.prefix(200))
         guard let matches = rules.map({ candidates.filter($0) }).first(where: { !$0.isEmpty }) else {
             if !request.keys.isEmpty { return nil }
-            let names = candidates.filter { $0.verdict != nil }.compactMap(\.name) + candidates.compactMap(\.name)
+            let names = candidates.filter { $0.fate != nil }.compactMap(\.name) + candidates.compactMap(\.name)
             let advice =
                 Spelling.nearest(to: shown, among: names).map { "did you mean '\($0)'?" }
                 ?? "`patina status --all` lists the hosts. If it is long gone, ask a host that knew it, or pass its certificate with --cert"
             throw Refusal(text: "no host has the name, address or actor ID '\(shown)': \(advice)", code: .notFound)
         }
-        let (members, remaining) = (matches.filter { $0.verdict != nil }, matches.filter { $0.removal == nil })
+        let (members, remaining) = (matches.filter { $0.fate != nil }, matches.filter { $0.removal == nil })
         // Repeating the command must not go on to an earlier host with the same name.
         if members.isEmpty, matches[0].removal != nil { return matches[0] }
         if remaining.count <= 1 { return remaining.first ?? matches[0] }
         // Of several installations of one host, the operator means the current one if it has failed, and may mean any otherwise.
         let isOneHost = remaining.allSatisfy { $0.name == remaining[0].name }
-        if isOneHost, members.count == 1, members[0].verdict == .down { return members[0] }
+        if isOneHost, members.count == 1, members[0].fate == .down { return members[0] }
         let list = remaining.prefix(listedLimit).map(\.summary).joined(separator: ", ")
         throw Refusal(text: "'\(shown)' matches \(remaining.count) hosts; use the actor ID of one: \(list)")
     }

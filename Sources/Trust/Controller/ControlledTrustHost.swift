@@ -59,11 +59,10 @@ final class ControlledTrustHost: ControlledMachine, TrustHost, @unchecked Sendab
 
     // MARK: Members
 
-    var availability: Availability { driver?.availability ?? Availability() }
+    var availability: HostView { driver?.availability ?? HostView() }
     var revocations: RevocationList { driver?.revocations ?? RevocationList() }
 
-    func hasCaughtUp() -> Bool { availability.removal == nil && context?.readiness.isReady == true }
-    func hasSyncedWithPeers() -> Bool { context?.readiness.isPreparedWithPeers == true }
+    func hasCaughtUp() -> Bool { context?.view.isReady == true }
     func members() -> [Member] { context?.node.members ?? [] }
 
     func directory() -> HostDirectory? {

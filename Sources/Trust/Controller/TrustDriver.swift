@@ -27,7 +27,7 @@ package enum EnrollmentIdentity: Sendable {
 /// What a `TrustController` needs of its driver besides timers and jobs.
 package protocol TrustDriver: EnrollmentDriver {
     /// The latest `HostOutput.publish`.
-    var availability: Availability { get }
+    var availability: HostView { get }
     /// The revocations that the transport enforces.
     var revocations: RevocationList { get }
 

@@ -21,12 +21,10 @@ package protocol TrustHost: TrustEnvironment {
 
     // MARK: Members
 
-    var availability: Availability { get }
+    var availability: HostView { get }
     /// The revocations that the transport enforces.
     var revocations: RevocationList { get }
     func hasCaughtUp() async -> Bool
-    /// Whether this process has caught up with a peer. A first host becomes ready without that.
-    func hasSyncedWithPeers() async -> Bool
     func members() async -> [Member]
     /// Both return nil if the node has stopped.
     func directory() async -> HostDirectory?

@@ -128,7 +128,7 @@ package final class JoinService: Sendable {
             let request = try JoinRequest(bytes: bytes)
             // They are read first, because the node may catch up after the tokens were read.
             let (awaited, availability) =
-                node.mutant == .removedSignerAdmits ? ([], Availability()) : (try await issuer.awaitedPeers(), node.availability)
+                node.mutant == .removedSignerAdmits ? ([], HostView()) : (try await issuer.awaitedPeers(), node.availability)
             let all = try await JoinTokenRecord.all(at: node)
             let ids = all.map(\.id)
             claims.withLock { claims in if claims.count > Limits.tokens { claims = claims.filter { ids.contains($0.key) } } }
@@ -152,7 +152,7 @@ package final class JoinService: Sendable {
     }
 
     private func answer(
-        _ request: JoinRequest, _ token: JoinTokenRecord, _ availability: Availability, awaiting peers: [String], from remote: Address
+        _ request: JoinRequest, _ token: JoinTokenRecord, _ availability: HostView, awaiting peers: [String], from remote: Address
     ) async throws -> JoinResponse {
         // With this code, the joining host goes on to the next member.
         guard availability.removal == nil else {
@@ -188,7 +188,7 @@ package final class JoinService: Sendable {
             guard issuer.isSigner, !isSingleUse || token.issuer == node.actor else {
                 throw SetupError("\(settings.name) is not a signer for this token", code: .unavailable)
             }
-            if !availability.isCopyCurrent || !peers.isEmpty { try await demandKnown(key, awaiting: peers) }
+            if !availability.mayAdmit || !peers.isEmpty { try await demandKnown(key, awaiting: peers) }
             if isSingleUse, token.usedBy == nil {
                 try await node.requireClusterRecords()
                 // A database that was restored under the same actor ID may lack the use.
@@ -214,10 +214,7 @@ package final class JoinService: Sendable {
         // A former member whose admission has expired is not new either.
         let hosts = await node.register()?.hosts ?? []
         if hosts.contains(where: { $0.keysInUse.contains(key) }) { return }
-        let names = peers.isEmpty ? "" : " (such as \(node.printable(peers.prefix(Limits.members).joined(separator: ", "))))"
-        throw SetupError(
-            "\(settings.name) has not caught up with its cluster, so it admits no new host; if its peers\(names) are gone for "
-                + "good, run `patina cluster remove` there for each, and take them out of its gossip.bootstrap", code: .unavailable)
+        throw SetupError("\(settings.name) " + CertificateService.admitsNobody(awaiting: peers.map(node.printable)), code: .unavailable)
     }
 
     private func welcome(signers: [Address]) async throws(StoreError) -> JoinResponse {

@@ -68,16 +68,23 @@ extension CertificateService {
     /// The register's file outlasts the database, so it also names the peers of a host that was restored and knows no member.
     func awaitedPeers() async throws(StoreError) -> [String] {
         let initialKeys = state.withLock { $0.admissions.initialKeys }
-        guard !initialKeys.isEmpty, await !node.hasSyncedWithPeers() else { return [] }
+        let evidence = node.availability.evidence
+        guard !initialKeys.isEmpty, evidence != .witness else { return [] }
         let current = try await admissions()
-        let own = current.members.first { $0.actor == node.actor }
-        let others = initialKeys.subtracting(own?.keys ?? [])
+        let met = current.members.filter { $0.actor == node.actor || evidence == .peers && $0.isPresent }
+        let (others, successors) = (initialKeys.subtracting(met.flatMap(\.keys)), Successors(met.map { ($0.address, $0.name) }))
         return current.register.entries.compactMap { entry -> String? in
             guard let member = entry.member, !entry.isEphemeral, entry.keys.contains(where: others.contains) else { return nil }
-            // An entry with this host's name and address is an earlier installation of it.
-            if member.address == own?.address, entry.name == own?.name { return nil }
+            if successors.replace(member.address, named: entry.name) { return nil }
             return "\(entry.label) with the actor ID \(member.actor)"
         }
+    }
+
+    /// The rest of a sentence about a signer that has not caught up.
+    static func admitsNobody(awaiting peers: [String]) -> String {
+        let names = peers.isEmpty ? "" : " (such as \(peers.prefix(JoinService.Limits.members).joined(separator: ", ")))"
+        return "has not caught up with its cluster, so it admits no new host; if its peers\(names) are gone for good, run "
+            + "`patina cluster remove` there for each, and take them out of its gossip.bootstrap"
     }
 
     /// Blocks until the key is stored, because the signer may crash before the new host has met any member.

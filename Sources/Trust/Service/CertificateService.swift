@@ -312,6 +312,11 @@ package final class CertificateService: Sendable {
                 found.append("no signer is left, so no certificate is renewed and no host can join by token: run `patina ca add-signer`")
             }
         }
+        if !own.isEmpty, node.availability.phase != .removed, let awaited = try? await awaitedPeers(),
+            !node.availability.mayAdmit || !awaited.isEmpty
+        {
+            found.append("this signer " + Self.admitsNobody(awaiting: awaited.map(node.printable)))
+        }
         if let holders = own.first.map({ hosts.holding($0.grant) }), let holder = holders.first,
             !holders.contains(where: { $0.actor == node.actor })
         {

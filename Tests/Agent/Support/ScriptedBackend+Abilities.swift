@@ -25,7 +25,6 @@ extension ScriptedBackend: SessionSQLProvider, SchemaAccess, SurveyAccess, Enrol
     package var revocations: RevocationList { RevocationList() }
     package func apply(_ managed: ManagedCredentials) throws(QUICError) {}
     package func serveEnrollment(_ handler: EnrollmentHandler?) async {}
-    package func hasSyncedWithPeers() async -> Bool { true }
     package func noteRefusal(by member: ActorID, from address: Address, key: PublicKeyID) async {}
     package func enroll(_ request: [UInt8], at address: Address, timeout: Duration) async throws(EnrollmentError) -> EnrollmentResponse {
         throw .unsupported

@@ -12,6 +12,8 @@ enum EventDescription {
         case .gossipHealth: "health gossip is due"
         case .advertiseKeys: "the node's certificates have new keys"
         case .handOver: "the node is told to hand over its writes"
+        case .askForPosition(let member, _): "the position of \(member) is requested"
+        case .stand(let standing): "the node's standing is now \(standing)"
         }
     }
 

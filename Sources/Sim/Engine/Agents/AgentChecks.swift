@@ -70,7 +70,6 @@ final class AgentChecks {
     /// - Parameter isClients: a workload sent the transaction, and not a controller or an operator.
     func committed(_ outcome: TransactionOutcome, version: UInt64, rows: [RowWrite], isClients: Bool, at host: SimulatedHost) {
         history.wrote(version, at: host)
-        availability.wrote(version, at: host)
         reads.wrote(ActorVersion(host.identity, version))
         if !rows.isEmpty { latestWrites.wrote(version, at: host) }
         if isClients { removedWrites.wrote(version, at: host) }
@@ -110,7 +109,6 @@ final class AgentChecks {
 
     func checkPeriodically() {
         history.sample()
-        availability.sample()
         drops.checkPeriodically()
         removedWrites.checkPeriodically()
         let failing = services?.checkPeriodically()

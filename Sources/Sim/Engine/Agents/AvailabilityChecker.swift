@@ -6,15 +6,13 @@ import PatinaSimMeasures
 ///
 /// - A host that becomes ready has every version that all other hosts had when its process started. The exceptions are those of the manual:
 ///   a host without bootstrap addresses, one with `availability.strict = false`, and transactions that are paused or refused.
-/// - A host whose database is new or restored runs no workload's write until it has such versions, or has waited for its peers.
+/// - A host runs no workload's write until it has such versions, or has waited for its peers.
 /// - A host that has lost all of at least two peers within the isolation window doubts that they have failed.
 /// - A host that joins a cluster accepts no DDL before it has caught up for the first time.
 final class AvailabilityChecker {
     private struct Watch {
         /// Nil if nothing is required of the process any more.
         var required: [(actor: ActorID, versions: IntervalSet)]?
-        /// The versions that had been written a second or two before the start.
-        var older = VersionSets()
         var isIsolated = false
         /// The members that the process has declared down and not seen again.
         var losses: [(actor: ActorID, at: Instant)] = []
@@ -23,8 +21,6 @@ final class AvailabilityChecker {
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private var watches: [Watch]
-    /// The versions that had been written at the last but one sample, at the last one, and until now.
-    private var written = [VersionSets(), VersionSets(), VersionSets()]
     /// The actors that have caught up at some time. Never iterated.
     private var synced: Set<ActorID> = []
 
@@ -33,17 +29,12 @@ final class AvailabilityChecker {
         watches = hosts.map { _ in Watch() }
     }
 
-    func wrote(_ version: UInt64, at host: SimulatedHost) { written[2].insert(IntervalSet(version...version), of: host.identity) }
-
-    /// Call once a second.
-    func sample() { written = [written[1], written[2], written[2]] }
-
     func started(_ host: SimulatedHost) {
         // A host that has lost versions may be the only one that another starting host meets.
         for index in watches.indices {
             watches[index].required = watches[index].required?.map { ($0, $1.intersection(host.ledger?[$0]?.complete ?? IntervalSet())) }
         }
-        watches[host.index] = Watch(older: written[0])
+        watches[host.index] = Watch()
         let others = hosts.filter { $0 !== host }.map { $0.ledger ?? $0.lastLedger ?? VersionLedger() }
         // A clog also delivers the digests that were sent to an earlier process, which QUIC would drop.
         let isClogged = findings.history.latest(\.cloggedAt) == findings.clock.now
@@ -62,13 +53,7 @@ final class AvailabilityChecker {
     func caughtUp(_ host: SimulatedHost) { synced.insert(host.identity) }
 
     func beginsWriting(at host: SimulatedHost) {
-        let replacement = findings.history[host].replacement
-        // Nothing in these files shows a copy or a rollback. `latest writes win` judges their writes.
-        switch replacement {
-        case .clone, .restoreBackup(.old): return
-        default: break
-        }
-        guard replacement != nil || host.processID == 1, let required = watches[host.index].required else { return }
+        guard let required = watches[host.index].required else { return }
         let isEarly = findings.clock.now - host.upSince < min(host.settings.availability.writeDelay, WriteDelay.aloneTimeout)
         guard findings.count(.firstWrites, isInForce: isEarly && !mayHoldBack(since: findings.history[host].holdsTablesAt)),
             let missing = missing(of: required, at: host)
@@ -106,7 +91,7 @@ final class AvailabilityChecker {
         }
     }
 
-    func published(_ availability: Availability, by host: SimulatedHost) {
+    func published(_ availability: HostView, by host: SimulatedHost) {
         if availability.isIsolated, !watches[host.index].isIsolated { findings.outcome.isolations += 1 }
         watches[host.index].isIsolated = availability.isIsolated
         guard availability.isReady, let required = watches[host.index].required.take() else { return }
@@ -114,13 +99,11 @@ final class AvailabilityChecker {
         guard findings.count(.readiness, isInForce: !mayHoldBack(since: findings.history[host].pausedTableAt)),
             let missing = missing(of: required, at: host)
         else { return }
-        let older = required.map { ($0, $1.intersection(watches[host.index].older[$0] ?? IntervalSet())) }
-        let fault: KnownFault? = self.missing(of: older, at: host) == nil ? .readyByOldDigest : nil
-        findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had", known: fault)
+        findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had")
     }
 
     func checkIsolation(of host: SimulatedHost) {
-        guard let process = host.process, let availability = process.core.controllers?.availability.current else { return }
+        guard let process = host.process, let availability = process.core.controllers?.view else { return }
         let (settings, now, members) = (host.settings.availability, findings.clock.now, process.node.members)
         let ephemeral = hosts.filter(\.settings.machine.isEphemeral).map(\.address)
         let lost = watches[host.index].losses.filter { loss in

@@ -35,7 +35,7 @@ final class ErrorChecker {
         let isDue = now - lastCause(at: host) >= Self.readyTime
         findings.count(.errors, isInForce: isDue)
         guard let error, !host.isRemoved else { return }
-        let fault: KnownFault? = history.hasBrokenLink(host) ? host.isReady ? .indirectHostUnknown : .unreachablePeerAwaited : nil
+        let fault: KnownFault? = history.hasBrokenLink(host) && host.isReady ? .indirectHostUnknown : nil
         if isDue, !(mayRefuse && !problems.isEmpty) {
             findings.violated(
                 .errors, "node:\(host.index) \(error), which no fault explains" + problems.map { "; \($0.text)" }.joined(), known: fault)

@@ -118,14 +118,6 @@ final class FaultHistory {
         machines.filter { $0 !== host && !$0.isRemoved }.map { worksSince($0, for: host) }.max() ?? .distantPast
     }
 
-    /// Whether some other host has run all that time, behind a link that was neither cut nor clogged.
-    func reachesPeer(_ host: SimulatedHost, since start: Instant) -> Bool {
-        machines.contains { other in
-            other !== host && !other.isRemoved
-                && max(runsSince(other), self[other].trouble.lastAt, self[host, other].cut.lastAt, self[host].cloggedAt) < start
-        }
-    }
-
     /// The latest value of a time on any host.
     func latest(_ time: KeyPath<Host, Instant>) -> Instant { hosts.map { $0[keyPath: time] }.max() ?? .distantPast }
 

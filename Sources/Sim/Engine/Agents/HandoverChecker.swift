@@ -49,7 +49,7 @@ final class HandoverChecker {
             for other in staying { missing.remove(other?[actor]?.complete ?? IntervalSet()) }
             guard !missing.isEmpty else { continue }
             let detail = "node:\(host.index) retires without a warning about the versions \(missing) of \(actor), which no other host has"
-            findings.violated(.handover, detail, known: .handoverToLeavingHost)
+            findings.violated(.handover, detail)
         }
     }
 
@@ -58,14 +58,15 @@ final class HandoverChecker {
     func check(_ outcome: HandoverOutcome, at host: SimulatedHost, in cluster: some ClusterView) {
         if isLong[host.index], outcome.reason == .complete { findings.outcome.longHandovers += 1 }
         isLong[host.index] = false
-        warned.insert(outcome.unconfirmed, of: host.identity)
+        warned.insert(outcome.unconfirmed)
         findings.count(.handover, isInForce: true)
         if host.process?.isStopping == true, outcome.unconfirmed.isEmpty { retires(host) }
         var ledgers = hosts.filter { $0 !== host }.compactMap(\.ledger)
         ledgers += ended.filter { $0.host != host.index && !knowsSuccessor(of: $0, host, in: cluster) }.map(\.ledger)
         // An agent drains its writer before the handover. A simulated one may still be committing a version that its node has not seen.
         // `ledger-matches-store` finds a version that the node never sees.
-        var missing = host.believedLedger?[host.identity]?.complete.subtracting(outcome.unconfirmed) ?? IntervalSet()
+        let named = outcome.unconfirmed[host.identity] ?? IntervalSet()
+        var missing = host.believedLedger?[host.identity]?.complete.subtracting(named) ?? IntervalSet()
         for ledger in ledgers { missing.remove(ledger[host.identity]?.complete ?? IntervalSet()) }
         guard !missing.isEmpty else { return }
         findings.violated(.handover, "node:\(host.index) stops without a warning about its versions \(missing), which no other host has")

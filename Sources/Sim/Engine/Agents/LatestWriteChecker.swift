@@ -12,8 +12,6 @@ final class LatestWriteChecker {
     private let hosts: [SimulatedHost]
     /// By `SimulatedHost.writer`. Never iterated.
     private var exempt: [Int: IntervalSet] = [:]
-    /// The same for the writes of a rolled-back host that was not ready.
-    private var early: [Int: IntervalSet] = [:]
     /// The writers that have had time to get their past from all peers.
     private var settled: [Int] = []
 
@@ -47,8 +45,6 @@ final class LatestWriteChecker {
         let hasGivenUp = isAlone || findings.clock.now - host.upSince >= delay && !(host.isReady && host.settings.availability.isStrict)
         if !findings.count(.latestWrites, isInForce: settled.contains(host.writer) || !hasGivenUp && !isHindered(host)) {
             exempt[host.writer, default: IntervalSet()].insert(version)
-        } else if !host.isReady, history[host].replacement == .restoreBackup(.old) {
-            early[host.writer, default: IntervalSet()].insert(version)
         }
     }
 
@@ -59,17 +55,10 @@ final class LatestWriteChecker {
             node.ledger.map { referee.acknowledged.missing(from: $0) == nil } == true
                 && (try? referee.wrongRow(at: node, among: referee.acknowledged, in: cluster)) == nil
         }
-        func undone(exempting versions: [[Int: IntervalSet]]) -> String? {
-            let writes = referee.acknowledged.ofSoleWriters(among: hosts.count) { writer, version in
-                versions.contains { $0[writer]?.contains(version) == true }
-            }
-            for node in nodes {
-                if let row = try? referee.wrongRow(at: node, among: writes, in: cluster) { return "node:\(node.index), \(row)" }
-            }
-            return nil
+        let writes = referee.acknowledged.ofSoleWriters(among: hosts.count) { exempt[$0]?.contains($1) == true }
+        for node in nodes {
+            guard let row = try? referee.wrongRow(at: node, among: writes, in: cluster) else { continue }
+            return findings.violated(.latestWrites, "node:\(node.index), \(row)")
         }
-        guard let detail = undone(exempting: [exempt]) else { return }
-        let unexplained = undone(exempting: [exempt, early])
-        findings.violated(.latestWrites, unexplained ?? detail, known: unexplained == nil ? .writeAfterRollback : nil)
     }
 }

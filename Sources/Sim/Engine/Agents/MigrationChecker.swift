@@ -90,7 +90,7 @@ final class MigrationChecker {
     }
 
     private func checkReadiness(of host: SimulatedHost) {
-        guard let readiness = host.process?.core.controllers?.readiness, !readiness.isReady, !readiness.isStandalone else { return }
+        guard let view = host.process?.core.controllers?.view, !view.isReady, view.evidence != .noPeers else { return }
         findings.violated(.caughtUpMigrations, "node:\(host.index) dropped data before it had caught up")
     }
 

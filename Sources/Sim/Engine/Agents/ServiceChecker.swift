@@ -190,8 +190,6 @@ extension KnownFault {
             self = .startLoopRenewsDoubt
         } else if check == .deadInstances, isStillProbing {
             self = .isolationNoticedLate
-        } else if history.hasBrokenLink(observer), !observer.isReady {
-            self = .unreachablePeerAwaited
         } else if check == .liveInstances, history.hasBrokenLink(observer, to: host) {
             self = .indirectHostUnknown
         } else if !history.isPast(history[observer].holdsTablesAt), isBehind {

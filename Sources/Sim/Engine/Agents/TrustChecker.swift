@@ -150,7 +150,7 @@ final class TrustChecker {
                     findings.violated(.revocations, "node:\(host.index) has not learned from node:\(peer.index) that \(key) is revoked")
                 }
             }
-            if host.process?.core.controllers?.removalProblem != nil {
+            if host.process?.core.controllers?.view.removal != nil {
                 findings.violated(.rejoining, "node:\(host.index) still reports that it was removed")
             }
         }

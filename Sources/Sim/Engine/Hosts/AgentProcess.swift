@@ -20,18 +20,18 @@ final class AgentProcess {
     var pausesReading = false
     /// The number of writes that an agent would run before any client's.
     var urgentWrites = 0
-    /// `HostOutput.delayWrites`
-    var delaysWrites = false
+    /// As the host has last published it.
+    var view = HostView()
     var status: SimulatedStatus
     let migration = PendingMigration()
 
-    init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile, now: Instant) {
+    init(_ settings: HostSettings, _ database: OpenedDatabase, isFounder: Bool, file: IdentityFile, salt: UInt64, now: Instant) {
         status = SimulatedStatus(settings.health, now: now)
         schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)
         let past = database.past
         identities = IdentityAllocator(
-            node: database.actor, isFounder: isFounder, lineage: past.lineage, salt: past.floor, saved: file.text,
-            save: { file.text = $0 })
+            node: database.actor, isFounder: isFounder, lineage: past.lineage, isNewActor: past.isNewActor, salt: salt,
+            saved: file.text, save: { file.text = $0 })
         identities.noteStart(past)
         controllers = [TokenController(tokens), IdentityController(identities, past: past)]
     }
@@ -65,7 +65,7 @@ final class SimulatedTokens: TokenSink, @unchecked Sendable {
         return nil
     }
 
-    func setComplete(_ isComplete: Bool) {}
+    func take(_ state: TokenState) {}
 }
 
 extension SimulatedHost {
@@ -94,6 +94,12 @@ extension Process {
             try session.answer(to: query, from: reader, isFirstEnough: isFirstEnough)
         }
     }
+
+    /// A client's transaction would have to wait.
+    func delaysWrites(toBuiltInTables: Bool = false) -> Bool { agent?.view.delaysWrites(toBuiltInTables: toBuiltInTables) == true }
+
+    /// Why a client's transaction is refused.
+    var writeRefusal: StoreError? { core.controllers?.settings.mutant == .refusalIgnored ? nil : agent?.view.writeRefusal }
 
     var acceptsCommands: Bool { !isStopping && agent?.urgentWrites ?? 0 == 0 }
 

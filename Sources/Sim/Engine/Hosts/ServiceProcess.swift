@@ -123,7 +123,7 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     // MARK: DiscoveryDriver
 
     var now: Instant { clock.now }
-    var delaysWrites: Bool { process.agent?.delaysWrites == true || process.isStopping }
+    var delaysWrites: Bool { process.delaysWrites(toBuiltInTables: true) || process.isStopping }
 
     func read(_ query: Statement) throws(StoreError) -> (columns: [String], rows: [[Value]]) { try process.answer(to: query) }
 

@@ -40,7 +40,7 @@ extension SimulatedHost {
     }
 
     /// Whether `/v1/ready` returns 200.
-    var isReady: Bool { process?.core.controllers?.availability.current.isReady == true }
+    var isReady: Bool { process?.core.controllers?.view.isReady == true }
 
     /// The scenario accepts that its rows do not match their bookkeeping until an audit has repaired them.
     var awaitsRepair: Bool { foreignRows > 0 && settings.acceptsLimits }

@@ -18,6 +18,7 @@ extension SimulatedHost {
         (host.runsControllers, host.withheld, host.mutant) = (machine.isAgent, withheldFeatures, machine.mutant?.ofHost)
         if host.mutant == .neverReadyAgain, processID == 0 { host.mutant = nil }
         host.attributes = attributes(region: machine.knowsRegion ? region : nil, hasKey: hasKey || credentials != nil)
+        if machine.isAgent, isFirst, !withheldFeatures.contains(.standings) { host.attributes = host.attributes.with(features: .founder) }
         host.store.wallClock = { wall.nanoseconds }
         (host.store.identity, host.store.simulated, host.store.synchronous) = (identity, true, machine.synchronous)
         if machine.mutant == .syncsSkipped { host.store.synchronous = .normal }

@@ -28,6 +28,8 @@ package final class SimulatedHost {
     var rollbacks = 0
     /// When the disk was last replaced with a copy of another host's.
     var clonedAt: Instant?
+    /// Its next process starts from the machine image.
+    var isImageInstance = false
     /// What the host would have in its database if it ran controllers.
     var clusterIdentity: ClusterIdentity?
     /// Name of the in-memory database, unique in this process.

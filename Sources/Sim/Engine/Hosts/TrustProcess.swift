@@ -92,7 +92,7 @@ final class TrustProcess: TrustDriver {
 
     var now: Instant { client.now }
     var wall: Int64 { client.wall }
-    var availability: Availability { host.process?.core.controllers?.availability.current ?? Availability() }
+    var availability: HostView { host.process?.core.controllers?.view ?? HostView() }
     var revocations: RevocationList { credentials.revocations }
 
     func send(

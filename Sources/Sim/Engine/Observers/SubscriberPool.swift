@@ -152,6 +152,6 @@ extension SimulatedHost {
     /// A new host gets a shared schema from its peers, so its clients wait until it is ready.
     fileprivate var acceptsSubscribers: Bool {
         guard let core = process?.core, core.settings.store.sharedSchema.isEnabled else { return true }
-        return core.controllers?.readiness.isReady ?? true
+        return core.controllers?.view.isReady ?? true
     }
 }

@@ -65,6 +65,8 @@ package struct DiskAction: FaultAction {
     package var losesNothing = false
     /// A restored database gets a new actor ID.
     package var renewsActor = false
+    /// A wiped disk gets the database of the machine image.
+    package var isImage = false
 
     package var isClone: Bool { if case .clone = fault { true } else { false } }
 }
@@ -155,6 +157,12 @@ extension FaultKind {
             keys: [.select, .loses], engines: [.sim, .live]
         ) { planning in
             planning.whole(DiskAction(fault: .wipe, nodes: planning.nodes(), losesNothing: planning.word("loses") == "nothing"))
+        },
+        FaultKind(
+            "image", "like `wipe`, but the disk has the empty database of a machine image, which is the same for all its instances",
+            keys: [.select, .loses], notLive: "a live run does not set its hosts up with `patina init`"
+        ) { planning in
+            planning.whole(DiskAction(fault: .wipe, nodes: planning.nodes(), losesNothing: planning.word("loses") == "nothing", isImage: true))
         },
         reusedAddress,
         FaultKind(

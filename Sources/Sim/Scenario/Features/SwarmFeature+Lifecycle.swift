@@ -3,8 +3,9 @@ import PatinaProtocol
 /// The features that replace, copy or remove hosts and their files.
 extension SwarmFeature {
     static let lifecycle: [SwarmFeature] = [
-        SwarmFeature(name: "wipes", faultKinds: ["wipe"]) { draw in
-            for _ in 0..<draw.pick(1, 2) { draw.fault("wipe") }
+        SwarmFeature(name: "wipes", faultKinds: ["wipe", "image"], bits: ["standings", "founder"]) { draw in
+            let kind = draw.pick("wipe", "image")
+            for _ in 0..<draw.pick(1, 2) { draw.fault(kind) }
         },
         SwarmFeature(name: "reused-addresses", faultKinds: ["reused-address"], bits: ["clusterIdentity"], needsShortFaults: true) { draw in
             // Until the former members are declared down, a lost datagram lets rows cross.

@@ -43,6 +43,11 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
     case membersRenewedOnly = "members-renewed-only"
     case eventsTrusted = "events-trusted"
     case failedListingTrusted = "failed-listing-trusted"
+    case rollbackIgnored = "rollback-ignored"
+    case rangesUsedAfterWait = "ranges-used-after-wait"
+    case refusalIgnored = "refusal-ignored"
+    case imageIdentityKept = "image-identity-kept"
+    case handoverOfOwnVersions = "handover-of-own-versions"
 
     /// The guard that it switches off in the host, if it is not one that the simulator injects from outside.
     package var ofHost: HostMutant? { HostMutant(rawValue: rawValue) }
@@ -89,6 +94,11 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .membersRenewedOnly: "a signer renews only the keys of the members that it lists now"
         case .eventsTrusted: "a host reads a known container again only after an event"
         case .failedListingTrusted: "a host takes a failed listing of its containers for an empty one"
+        case .rollbackIgnored: "a host whose database has synced before accepts writes before it has caught up"
+        case .rangesUsedAfterWait: "a host that has given up waiting for its peers continues in its old identity ranges"
+        case .refusalIgnored: "a host that knows of its removal goes on writing and replicating"
+        case .imageIdentityKept: "the instances of a machine image keep the actor ID of its database"
+        case .handoverOfOwnVersions: "a stopping host hands over only the versions that it has written"
         }
     }
 }

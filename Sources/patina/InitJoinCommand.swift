@@ -104,8 +104,8 @@ struct InitJoin: ParsableCommand {
     private func startAgent(_ setup: HostSetup, restarts: Bool) async throws -> AdminClient {
         let agent = AdminClient(path: try AgentConfiguration.adminSocket(file: setup.configurationFile))
         // The package's standalone agent still runs if an earlier command joined without restarting it.
-        let isStandalone = (try? await agent.send(.join(.ready)))?.first?["has_ca"] == .boolean(false)
-        try setup.startService(restarts: restarts || isStandalone, timeout: Self.startTimeout)
+        let hasNoCA = (try? await agent.send(.join(.ready)))?.first?["has_ca"] == .boolean(false)
+        try setup.startService(restarts: restarts || hasNoCA, timeout: Self.startTimeout)
         return agent
     }
 

@@ -38,9 +38,9 @@ import Testing
         #expect(starts == [false, true, false] && !node.hasSynced && node.mark == .never)
         node.prepared()
         run(&node, at: 4, deferred: 1)
-        #expect(node.hasSynced && node.mark == .cluster(7) && node.hasReceivedAll && !node.isReady && !node.hasCaughtUp)
+        #expect(node.hasSynced && node.mark == .cluster(7) && node.isPreparedWithPeers && !node.isReady)
         run(&node, at: 5)
-        #expect(node.isReady && node.hasCaughtUp && !node.needsClock)
+        #expect(node.isReady && !node.needsClock)
         node.move(to: 8, now: .zero + .seconds(6))
         #expect(node.isReady && !node.hasSynced && node.mark == .never)
     }
@@ -60,7 +60,7 @@ import Testing
     @Test("readiness: a first node has synced at once, but stores that only after it has met a peer", arguments: [SyncMark.never, nil])
     func first(mark: SyncMark?) {
         var first = node(mark, isFirst: true)
-        #expect(first.hasSynced && first.hasCaughtUp && !first.isReady)
+        #expect(first.hasSynced && first.isStandalone && !first.isReady)
         run(&first, at: 0)
         #expect(first.isReady && !node(first.mark).hasSynced)
         first.caughtUp(now: .zero)
@@ -105,7 +105,7 @@ import Testing
         run(&node, at: 10, isAlone: false)
         #expect(!node.isReady)
         run(&node, at: 10, deferred: 1)
-        #expect(!node.hasSynced && node.isReady && !node.hasCaughtUp && node.mark == .never)
+        #expect(!node.hasSynced && node.isReady && !node.isPreparedWithPeers && node.mark == .never)
     }
 }
 

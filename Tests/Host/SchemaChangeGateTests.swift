@@ -13,6 +13,12 @@ import Testing
         return .init(name: name, isPresent: isPresent, features: shared ? [.core, .sharedSchema] : .core, report: report)
     }
 
+    private static func view(_ phase: HostView.Phase, mayAnswer: Bool = true) -> HostView {
+        var view = HostView()
+        (view.phase, view.mayAnswer) = (phase, mayAnswer)
+        return view
+    }
+
     @Test("schema gate: older releases and hosts with files are named with their own fixes")
     func unableHosts() throws {
         let older = SchemaChangeGate.Peer(name: "ash", features: .core, report: NodeHealth())
@@ -34,9 +40,9 @@ import Testing
 
     @Test("schema gate: a host must have synced, and to seed it must also have caught up")
     func syncing() {
-        #expect(SchemaChangeGate(hasSynced: false).refusal?.contains("not synced") == true)
-        #expect(SchemaChangeGate(isCurrent: false).refusal == nil)
-        #expect(SchemaChangeGate(isCurrent: false, isSeeded: false).refusal != nil)
+        #expect(SchemaChangeGate(view: Self.view(.catchingUp, mayAnswer: false)).refusal?.contains("not synced") == true)
+        #expect(SchemaChangeGate(view: Self.view(.catchingUp)).refusal == nil)
+        #expect(SchemaChangeGate(view: Self.view(.catchingUp), isSeeded: false).refusal != nil)
     }
 
     @Test("schema gate: only a host that has the tables of all others may seed")
@@ -58,7 +64,7 @@ import Testing
         #expect(SchemaChangeGate(digest: 7, peers: [up, down]).retentionsBeforePurge == 2)
         #expect(SchemaChangeGate(digest: 7, peers: [down]).retentionsBeforePurge == nil)
         #expect(SchemaChangeGate(digest: 8, peers: [up]).retentionsBeforePurge == nil)
-        #expect(SchemaChangeGate(isCurrent: false, digest: 7, peers: [up]).retentionsBeforePurge == nil)
+        #expect(SchemaChangeGate(view: Self.view(.gaveUp), digest: 7, peers: [up]).retentionsBeforePurge == nil)
         var cutOff = up
         cutOff.report?.schema?.lacksMajority = true
         #expect(SchemaChangeGate(digest: 7, peers: [up, cutOff]).retentionsBeforePurge == nil)

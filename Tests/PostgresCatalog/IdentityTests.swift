@@ -38,19 +38,41 @@ struct IdentityTests {
         #expect(try [allocator.next(steps), allocator.next(steps)] == [5_000_000, 5_000_010])
     }
 
-    @Test(arguments: [IdentityWidth.regular, .big]) func nodesThatKnowEachOtherGetDifferentRanges(_ width: IdentityWidth) throws {
+    @Test(arguments: IdentityWidth.allCases) func nodesThatKnowEachOtherGetDifferentRangesWithoutSeeingAClaim(_ width: IdentityWidth) throws {
         let nodes = (1...100).map { ActorID(high: 7, low: $0) }
-        var (published, values): ([IdentityRange], Set<Int64>) = ([], [])
+        var ranges: [IdentityRange] = []
         for node in nodes {
             let allocator = Disk().allocator(node.low, isFounder: node.low == 1)
-            allocator.update(otherNodes: nodes.filter { $0 != node })
-            // Nodes claim 64-bit ranges at the same time. 32-bit ranges are few, so a node must have heard of the earlier claims.
-            if width == .regular { allocator.update(published: published) }
-            values.insert(try allocator.next(sequence(width)))
-            published += allocator.ownRanges
+            allocator.update(rivals: nodes.filter { $0 != node }.map(IdentityRival.init))
+            let value = try allocator.next(sequence(width))
+            #expect((value == 1) == (node.low == 1) && value <= width.maximum)
+            #expect(!ranges.contains { $0.values.contains(value) })
+            ranges += allocator.ownRanges
         }
-        #expect(values.count == nodes.count)
-        #expect(values.allSatisfy { $0 > 1 && $0 <= min(width.typeMaximum, 1 << 53 - 1) })
+        #expect(!ranges.contains { range in ranges.contains(where: range.overlaps) })
+    }
+
+    @Test func aNodeThatHasNotCaughtUpLeavesItsRangeOnlyIfItNeedsAValue() throws {
+        let (disk, regular) = (Disk(), sequence(.regular))
+        #expect(try disk.allocator(1, isFounder: true).next(regular) == 1)
+        let patient = disk.allocator(1, isFounder: true, salt: 1)
+        for isVerified in [false, true] { patient.setVerified(isVerified) }
+        #expect(try patient.next(regular) < 100)
+        let hasty = disk.allocator(1, isFounder: true, salt: 2)
+        hasty.setVerified(false)
+        #expect(try hasty.next(regular) >= IdentityWidth.regular.blockSize)
+    }
+
+    @Test func scarcityIsReportedBeforeTheValuesRunOut() throws {
+        var (published, warnings): ([IdentityRange], Int) = ([], 0)
+        for node in UInt64(1)...2_000 {
+            let allocator = Disk().allocator(node)
+            allocator.update(published: published)
+            guard (try? allocator.next(sequence(.small))) != nil else { break }
+            published += allocator.ownRanges
+            if allocator.scarceWidths == [.small] { warnings += 1 }
+        }
+        #expect((1_000..<1_024).contains(published.count) && warnings > 200)
     }
 
     @Test func valuesIncreaseAcrossRestartsAndRanges() throws {
@@ -84,7 +106,7 @@ struct IdentityTests {
         let published = low.ownRanges + high.ownRanges
         for allocator in [low, high] { allocator.update(published: published) }
         #expect(try low.next(regular) == 2)
-        #expect(try high.next(regular) >= IdentityWidth.regular.rangeSize)
+        #expect(try high.next(regular) >= IdentityWidth.regular.blockSize)
         #expect(high.ownRanges.map(\.isRetired) == [true, false])
     }
 
@@ -120,7 +142,7 @@ struct IdentityTests {
         let (session, big) = (SessionSequences(Disk().allocator(1)), sequence(.big))
         #expect(#expect(throws: PostgresError.self) { try session.last() }?.code == "55000")
         let first = try session.next(big)
-        try session.set(big, to: first + IdentityWidth.big.rangeSize, isCalled: true)
+        try session.set(big, to: first + IdentityWidth.big.blockSize, isCalled: true)
         #expect(try session.next(big) == first + 1)
         try session.set(big, to: first + 100, isCalled: false)
         #expect(try [session.next(big), session.current(big), session.last()] == [first + 100, first + 100, first + 100])
@@ -156,7 +178,7 @@ struct IdentityTests {
             #expect(restored.isOutdated && !restored.retireRanges(at: 70))
             values.append(try restored.next(big))
         }
-        #expect(Set(values.map { $0 / IdentityWidth.big.rangeSize }).count == 5)
+        #expect(Set(values.map { $0 / IdentityWidth.big.blockSize }).count == 5)
     }
 
     @Test(arguments: [true, false]) func aRollbackToBeforeTheFirstClaimDoesNotRepeatIt(_ restarts: Bool) throws {
@@ -165,7 +187,7 @@ struct IdentityTests {
         let rolledBack = disk.allocator(1, salt: 1)
         #expect(rolledBack.retireRanges(after: .recovered, at: 70) == .inTime)
         let value = try (restarts ? disk.allocator(1, salt: 2) : rolledBack).next(big)
-        #expect(value / IdentityWidth.big.rangeSize != lost / IdentityWidth.big.rangeSize)
+        #expect(value / IdentityWidth.big.blockSize != lost / IdentityWidth.big.blockSize)
     }
 
     @Test func aNewDatabaseIgnoresTheFileOfARestoredOne() throws {
@@ -207,5 +229,8 @@ struct IdentityTests {
     @Test func damagedRangesAreSkipped() {
         let ranges = IdentityRange.decode("32:5 64:9:retired 32:1024 32:-1 8:1 64:99999999999999999999 x", node: .unmet)
         #expect(IdentityRange.encode(ranges) == "32:5 64:9:retired")
+        let parts = "32:7:retired:4096+1024 16:3:retired:32+32:retired"
+        let decoded = IdentityRange.decode(parts + " 32:7:retired:2097151+9 32:7:retired:x", node: .unmet)
+        #expect(IdentityRange.encode(decoded) == parts && decoded.map(\.isRetired) == [false, true])
     }
 }

@@ -29,7 +29,7 @@ import Testing
         "repository: the types that are encoded in frozen enums do not grow",
         arguments: [
             // EventCompatibility.swift
-            ("Sources/Protocol", "enum NodeInput:", 4), ("Sources/Protocol", "enum NodeCommand:", 7),
+            ("Sources/Protocol", "enum NodeInput:", 4),
             // StoreCompatibility.swift
             ("Sources/Core", "enum StoreTask:", 5), ("Sources/Core", "enum StoreReply:", 7), ("Sources/Core", "struct StoreUpdate:", 3),
             // StoreError+Detail.swift

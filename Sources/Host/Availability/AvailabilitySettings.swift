@@ -1,6 +1,9 @@
 /// The settings of readiness and of isolation, from an agent's `[gossip]` section.
 package struct AvailabilitySettings: Hashable, Sendable {
-    /// If false, a node is also ready after `ReadinessTracker.aloneTimeout` without a peer, and does not wait for schema files.
+    /// How long a host may be without a peer at its start before that is a problem.
+    package static let aloneTimeout = Duration.seconds(10)
+
+    /// If false, a node is also ready after `aloneTimeout` without a peer, and does not wait for schema files.
     package var isStrict = true
     /// Members that are lost within this time count as lost at once.
     package var isolationWindow = Duration.seconds(30)
@@ -11,7 +14,7 @@ package struct AvailabilitySettings: Hashable, Sendable {
     /// How long the instances of a host that has stopped gracefully are last known ones, and how long a host that returns has to run its
     /// checks.
     package var restartTime = Duration.seconds(15)
-    /// The longest time for which a new or restored node delays writes while it catches up.
+    /// The longest time for which a starting node delays writes while it catches up.
     package var writeDelay = Duration.seconds(20)
 
     package init() {}

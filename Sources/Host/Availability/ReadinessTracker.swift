@@ -5,9 +5,7 @@ import PatinaStore
 ///
 /// The protocol only reports that the versions have arrived. Before either state is reached, the members must be in their table, and a
 /// *preparation* must have run, in which the agent loads the new rows into its service catalog.
-package struct ReadinessTracker: Sendable {
-    /// Without `isStrict`, a node that finds no peer is ready after this time.
-    package static let aloneTimeout = Duration.seconds(10)
+struct ReadinessTracker: Sendable {
     /// How long a first node waits for former peers that may be gone for good, because it was restored or they have left. They call their
     /// bootstrap addresses every 5 to 10 seconds. Any node waits as long if it finds only peers that prove nothing.
     static let formerPeersTimeout = Duration.seconds(15)
@@ -97,7 +95,7 @@ package struct ReadinessTracker: Sendable {
     /// How long the node waits for a peer; nil if it waits for ever.
     private var peerTimeout: Duration? {
         if isStandalone { return .zero }
-        if !isStrict { return Self.aloneTimeout }
+        if !isStrict { return AvailabilitySettings.aloneTimeout }
         return isFirst && !expectsContacts ? Self.formerPeersTimeout : nil
     }
 

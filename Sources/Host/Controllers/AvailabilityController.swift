@@ -68,10 +68,11 @@ package final class AvailabilityController: Controller {
         let now = context.now
         switch input {
         case .started:
-            if case .cluster(let stored)? = told.mark, stored != context.node.configuration.cluster { forgetCluster(in: context) }
             if context.settings.mutant == .readyAtOnce { readiness.caughtUp(now: now) }
             // The other controllers have not started, so nothing is announced yet.
             view = view(in: context)
+            publish(view, in: context)
+            if case .cluster(let stored)? = told.mark, stored != context.node.configuration.cluster { forgetCluster(in: context) }
             return
         case .review: obeyRemovals(in: context)
         case .timer: isTimerSet = false

@@ -75,7 +75,7 @@ package struct HealthMonitor {
         remembered += others.compactMap(\.self)
         let all = sample.symptoms + remembered + growing + slow
         // A node that has just started or resumed has not had time to reach its peers.
-        let isEarly = awake < ReadinessTracker.aloneTimeout && !sample.isRemoved
+        let isEarly = awake < AvailabilitySettings.aloneTimeout && !sample.isRemoved
         // A host that was down before that is reported at once, so that its alert survives a rolling restart.
         let isOngoing = all.contains { $0.kind == .cutOff && $0.age > awake }
         let due = isEarly && isOngoing ? all.filter { $0.kind != .cutOff || $0.age > awake } : all

@@ -134,7 +134,7 @@ final class NodeDriver: @unchecked Sendable {
             start.node, ledger: start.database.ledger, members: start.database.members, absentVersions: start.database.absentVersions,
             wall: systemWallClock(), now: .now)
         bootstrap = BootstrapLoop(start.resolver, driver: self, configuration: configuration, logger: logger)
-        loop.schedule(after: ReadinessTracker.aloneTimeout) { [weak self] in self?.warnIfAlone() }
+        loop.schedule(after: AvailabilitySettings.aloneTimeout) { [weak self] in self?.warnIfAlone() }
         startSecurity()
         withHost { $0.take(clusterRecords, now: .now) }
         deliver(.started)

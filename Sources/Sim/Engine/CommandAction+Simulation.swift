@@ -100,7 +100,10 @@ private struct SimulatedClient {
         for probe in allocator.probes(for: [sequence]) {
             allocator.seed(probe, highest: (try? process.rows(of: Statement(probe.sql)))?.first?.first)
         }
-        guard let value = try? allocator.next(sequence) else { return nil }
+        guard let value = try? allocator.next(sequence) else {
+            checks.identities.ranOut(of: sequence.key, at: host)
+            return nil
+        }
         process.core.handle(.review, now: checks.clock.now)
         // A value that the table already has would fail here, which is just as wrong as one that replaces a row elsewhere.
         checks.identities.issued(value, of: sequence.key, at: host)

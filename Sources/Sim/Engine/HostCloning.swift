@@ -32,7 +32,6 @@ struct HostCloning {
         let store = try Store(location, options: options)
         defer { store.close() }
         if host.settings.machine.mutant != .imageIdentityKept { _ = try store.leaveImage(host.isFirst ? .founding : .joining) }
-        host.isImageInstance = false
     }
 
     /// Adopts the actor ID of the host's database, which may have changed with the disk.

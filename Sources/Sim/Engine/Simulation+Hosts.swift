@@ -46,6 +46,8 @@ extension Simulation {
             }
             if host.isImageInstance { try HostCloning(simulation: self).instantiateImage(at: host, location, options) }
             let store = try Store(location, options: options)
+            if host.isImageInstance { agents?.identities.instantiated(store.actor, at: host) }
+            host.isImageInstance = false
             if agents != nil { try store.watchClock { [clock] in clock.now.nanoseconds } }
             let isPostponed = try HostSettings.postpones(
                 scenario.schema, in: store, sharesSchema: sharedSchema != nil, joinsCluster: agents != nil && !host.isFirst)

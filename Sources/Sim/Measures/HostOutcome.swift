@@ -23,6 +23,7 @@ package struct HostOutcome: Sendable {
     package var purgedTables: UInt64 = 0
     package var keyPurges: UInt64 = 0
     package var identities: UInt64 = 0
+    package var identityIssuers: UInt64 = 0
     package var retiredRanges: UInt64 = 0
     package var revokedTokens: UInt64 = 0
     package var collectors: UInt64 = 0
@@ -67,6 +68,7 @@ package struct HostOutcome: Sendable {
         metric("host.purged_tables", "times that a host purged a dropped table") { $0.purgedTables },
         metric("host.key_purges", "transactions that purged deleted keys") { $0.keyPurges },
         metric("host.identities", "identity values that were issued") { $0.identities },
+        metric("host.identity_issuers", "actors that have issued an identity value") { $0.identityIssuers },
         metric("host.retired_ranges", "identity ranges that the running hosts have retired at the end") { $0.retiredRanges },
         metric("host.revoked_tokens", "revocations of cluster tokens") { $0.revokedTokens },
         metric("host.collectors", "running hosts that have collected tombstones at the end") { $0.collectors },

@@ -1,4 +1,4 @@
-// Goal: a stopping node waits exactly as long as its writes are reaching a peer, and names those that have not.
+// Goal: a stopping node waits exactly as long as its versions are reaching a permanent member, and names those that have not.
 // Method: the machine alone, with a ledger and given times. graceful-stop.toml and stop-after-a-burst.toml in
 // scenarios/networks cover whole nodes.
 
@@ -8,75 +8,63 @@ import Testing
 @testable import PatinaProtocol
 
 @Suite struct WriteHandoverTests {
+    private static func versions(_ own: ClosedRange<UInt64>, relayed: ClosedRange<UInt64>? = nil) -> VersionSets {
+        var sets = VersionSets()
+        sets.insert(IntervalSet(own), of: Sample.actor(0))
+        if let relayed { sets.insert(IntervalSet(relayed), of: Sample.actor(9)) }
+        return sets
+    }
+
     private struct Bench {
         var machine = WriteHandover(configuration: Sample.configuration(0))
         var ledger = VersionLedger()
         var effects = Effects()
-        var members = (1...5).map { Member(record: Sample.record($0), incarnation: 0, state: .alive) }
+        var members = (1...5).map {
+            Member(record: Sample.record($0), incarnation: 0, state: .alive, attributes: MemberAttributes(host: "h", features: .positions))
+        }
 
-        /// Peer 1 has shown that it has versions 1 to 3, and the node has written the others since.
-        init(head: UInt64 = 5, timeout: Int64 = 60, pushedBytes: Int = 0, copies: Int = 1, isPushing: Bool = true) {
-            ledger.apply(.completed(Sample.actor(0), versions: 1...3))
-            machine.agrees(Sample.record(1), with: ledger, now: .zero)
-            ledger.apply(.completed(Sample.actor(0), versions: 3...head))
+        init(relayed: ClosedRange<UInt64>? = nil, timeout: Int64 = 60, pushedBytes: Int = 0, copies: Int = 1, isPushing: Bool = true) {
+            ledger.apply(.completed(Sample.actor(0), versions: 1...5))
+            if let relayed { ledger.apply(.completed(Sample.actor(9), versions: relayed)) }
             machine.wrote(bytes: pushedBytes, copies: copies, now: .zero)
-            machine.begin(timeout: .seconds(timeout), isPushing: isPushing, now: .zero)
+            machine.begin(ledger.completeVersions, timeout: .seconds(timeout), isPushing: isPushing, now: .zero)
         }
 
-        mutating func at(_ seconds: Int64, peers: Int = 5) -> HandoverOutcome? {
+        mutating func at(_ seconds: Int64, hasPeers: Bool = true) -> HandoverOutcome? {
             let members = members
-            return machine.advance(
-                address: Sample.address(0), ledger: ledger, hasPeers: peers > 0, peers: { (0..<peers).map { Sample.address($0 + 1) } },
-                member: { actor in members.first { $0.record.actor == actor } }, now: .zero + .seconds(seconds), into: &effects)
+            return machine.advance(ledger: ledger, hasPeers: hasPeers, members: { members }, now: .zero + .seconds(seconds), into: &effects)
         }
 
-        mutating func confirm(_ versions: [UInt64], by peer: Int = 1, at seconds: Int64) {
-            let list = VersionList(address: Sample.address(0), actor: Sample.actor(0), versions: versions)
-            machine.confirmed(list, by: Sample.record(peer), now: .zero + .seconds(seconds))
-        }
-
-        /// Lets peer 1 answer each question at once, as every release does, until no further one follows.
-        mutating func answer(lacking: IntervalSet, at seconds: Int64) throws -> HandoverOutcome? {
-            while true {
-                effects = Effects()
-                if let outcome = at(seconds, peers: 1) { return outcome }
-                guard !asked.isEmpty else { return nil }
-                for case .sendMessage(_, let bytes) in effects.items {
-                    var reader = ByteReader(bytes)
-                    _ = try Envelope.read(from: &reader)
-                    guard case .question(let list)? = try BroadcastRecord.read(from: &reader) else { throw MalformedInput("no question") }
-                    confirm(list.versions.filter { !lacking.contains($0) }, at: seconds)
-                }
-            }
+        mutating func answer(_ versions: VersionSets, by peer: Int = 1, isLeaving: Bool = false, number: UInt64? = nil) {
+            let answer = PositionAnswer(
+                member: Sample.actor(peer), number: number ?? machine.questionNumber, versions: versions, isLeaving: isLeaving)
+            machine.heard(answer, from: Sample.record(peer), now: .zero)
         }
 
         var asked: [Address] { effects.items.compactMap { if case .sendMessage(let address, _) = $0 { address } else { nil } } }
     }
 
-    @Test("handover: peers are asked in turn until they have confirmed every version, or one has this node's digest")
+    @Test("handover: members are asked in turn until they have every version, whoever wrote it")
     func complete() {
-        var bench = Bench()
+        var bench = Bench(relayed: 1...2)
         let waiting = [bench.at(0), bench.at(1)]
         #expect(waiting == [nil, nil] && bench.asked == [1, 2, 3, 4, 5, 1].map(Sample.address))
-        var other = bench
-        bench.confirm([4], by: 2, at: 1)
-        bench.confirm([5], by: 3, at: 1)
-        other.machine.agrees(Sample.record(4), with: other.ledger, now: .zero + .seconds(1))
-        let outcomes = [bench.at(1), other.at(1)]
-        #expect(outcomes.allSatisfy { $0 == HandoverOutcome(reason: .complete, unconfirmed: IntervalSet()) })
+        bench.answer(Self.versions(1...5), by: 2)
+        #expect(bench.at(1) == nil)
+        bench.answer(Self.versions(1...1, relayed: 1...2), by: 3)
+        #expect(bench.at(1) == HandoverOutcome(reason: .complete, unconfirmed: VersionSets()))
         #expect(!bench.machine.isWaiting)
     }
 
     @Test("handover: it ends without a peer, without progress, and at the timeout, and names the unconfirmed versions")
     func incomplete() {
         var (alone, stalled, slow, pushing) = (Bench(), Bench(), Bench(timeout: 8), Bench(pushedBytes: 320_000))
-        let outcome = alone.at(0, peers: 0)
-        #expect(outcome == HandoverOutcome(reason: .noPeer, unconfirmed: IntervalSet(4...5)))
+        #expect(alone.at(0, hasPeers: false) == HandoverOutcome(reason: .noPeer, unconfirmed: Self.versions(1...5)))
 
         _ = stalled.at(0)
-        stalled.confirm([5], at: 2)
-        var outcomes = [stalled.at(4), stalled.at(5)]
-        #expect(outcomes == [nil, HandoverOutcome(reason: .stalled, unconfirmed: IntervalSet(4...4))])
+        stalled.answer(Self.versions(1...4))
+        var outcomes = [stalled.at(2), stalled.at(4), stalled.at(5)]
+        #expect(outcomes == [nil, nil, HandoverOutcome(reason: .stalled, unconfirmed: Self.versions(5...5))])
 
         slow.machine.served(at: .zero + .seconds(6))
         outcomes = [slow.at(7), slow.at(8)]
@@ -94,32 +82,9 @@ import Testing
 
         // A sync response that began before the stop.
         offered.machine.served(bytes: 320_000, at: .zero)
-        offered.machine.begin(timeout: .seconds(60), isPushing: false, now: .zero + .seconds(4))
+        offered.machine.begin(Self.versions(1...5), timeout: .seconds(60), isPushing: false, now: .zero + .seconds(4))
         let later = [offered.at(13), offered.at(14)]
         #expect(later.map { $0?.reason } == [nil, .stalled])
-    }
-
-    @Test(
-        "handover: a version that the peer lacks is named, wherever it is in a long history", arguments: [4, 5, 1_027, 1_028, 2_500, 3_000])
-    func everyVersion(missing: UInt64) throws {
-        var bench = Bench(head: 3_000)
-        let lacking = IntervalSet(missing...missing)
-        var patient = bench
-        #expect(try bench.answer(lacking: lacking, at: 0) == nil)
-        #expect(bench.at(3) == HandoverOutcome(reason: .stalled, unconfirmed: lacking))
-
-        #expect(try patient.answer(lacking: lacking, at: 0) == nil)
-        #expect(try patient.answer(lacking: IntervalSet(), at: 1)?.reason == .complete)
-    }
-
-    @Test("handover: ranges from sync settle a history that is too long to ask about")
-    func ranges() throws {
-        var bench = Bench(head: 1 << 40)
-        _ = bench.at(0)
-        bench.machine.holds(Sample.record(2), IntervalSet(1...(1 << 40)).subtracting(IntervalSet(77...77)), now: .zero)
-        var stalled = bench
-        #expect(stalled.at(3) == HandoverOutcome(reason: .stalled, unconfirmed: IntervalSet(77...77)))
-        #expect(try bench.answer(lacking: IntervalSet(), at: 1)?.reason == .complete)
     }
 
     @Test("handover: a version that is committed meanwhile is handed over too")
@@ -127,52 +92,40 @@ import Testing
         var bench = Bench()
         _ = bench.at(0)
         bench.ledger.apply(.completed(Sample.actor(0), versions: 6...6))
-        bench.confirm([4, 5], at: 0)
+        bench.answer(Self.versions(1...5))
         let outcomes = [bench.at(0), bench.at(3)]
-        #expect(outcomes == [nil, HandoverOutcome(reason: .stalled, unconfirmed: IntervalSet(6...6))])
+        #expect(outcomes == [nil, HandoverOutcome(reason: .stalled, unconfirmed: Self.versions(6...6))])
     }
 
-    @Test("handover: a peer's versions stop counting when it restarts, is replaced, is removed, or departs before others")
+    @Test("handover: a leaving member counts only if all members have the versions, and an answer to another question does not count")
+    func leaving() {
+        var bench = Bench()
+        bench.answer(Self.versions(1...5), by: 5, number: 1)
+        for peer in 1...4 { bench.answer(Self.versions(1...5), by: peer, isLeaving: true) }
+        var all = bench
+        #expect(bench.at(3)?.unconfirmed == Self.versions(1...5))
+        all.answer(Self.versions(1...5), by: 5, isLeaving: true)
+        #expect(all.at(0)?.reason == .complete)
+    }
+
+    @Test("handover: a member's versions stop counting when it restarts, fails or is removed")
     func formerHolders() {
-        func unconfirmed(peers: Int, after change: (inout Bench) -> Void) -> IntervalSet? {
-            var bench = Bench(head: 3)
+        func isComplete(after change: (inout Bench) -> Void) -> Bool {
+            var bench = Bench()
+            bench.answer(Self.versions(1...5))
             change(&bench)
-            return bench.at(3, peers: peers)?.unconfirmed
+            return bench.at(3)?.reason == .complete
         }
-        let successor = MemberRecord(actor: Sample.actor(9), address: Sample.address(1), generation: 1)
-        for peers in [0, 5] {
-            #expect(unconfirmed(peers: peers) { $0.machine.joined(Sample.record(2)) } == IntervalSet())
-            #expect(unconfirmed(peers: peers) { $0.members[0].record.generation += 1 } == IntervalSet(1...3))
-            #expect(unconfirmed(peers: peers) { $0.machine.joined(successor) } == IntervalSet(1...3))
-            #expect(unconfirmed(peers: peers) { $0.members.removeFirst() } == IntervalSet(1...3))
-            #expect(unconfirmed(peers: peers) { $0.members[0].state = .left } == (peers == 0 ? IntervalSet() : IntervalSet(1...3)))
-        }
+        #expect(isComplete { _ in })
+        #expect(!isComplete { $0.members[0].record.generation += 1 })
+        #expect(!isComplete { $0.members[0].state = .down })
+        #expect(!isComplete { $0.members.removeFirst() })
     }
 
-    @Test("handover: a sync session shows its server and its client which of their versions the other has")
-    func sessions() throws {
-        func seen(_ harness: SyncHarness) -> [IntervalSet] {
-            harness.outputs.compactMap { if case .ownVersionsSeen(let versions, Sample.actor(1)) = $0 { versions } else { nil } }
-        }
-        var ledger = VersionLedger()
-        ledger.apply(.completed(Sample.actor(0), versions: 1...9))
-        let partial = PartialState(version: 5, lastSequence: 1, missing: IntervalSet(1...1))
-        let behind = ActorState(actor: Sample.actor(0), head: 5, gaps: IntervalSet(1...2), partials: [partial])
-        for (state, expected) in [(behind, [IntervalSet(3...4)]), (ActorState(actor: Sample.actor(1), head: 1), [])] {
-            let client = SyncHarness(ledger: ledger)
-            let id = try #require(client.openSession(with: 1, digest: Fingerprint(high: 1, low: 1)))
-            client.receive(id, .state(.init(fingerprint: .zero, isLast: true, state: PeerState(actors: [state]))), isFirst: true)
-            #expect(seen(client) == expected)
-        }
-        for head in [0, 8, 9] as [UInt64] {
-            var other = VersionLedger()
-            other.apply(.completed(Sample.actor(0), versions: 0...head))
-            other.apply(.completed(Sample.actor(1), versions: 1...1))
-            let (server, id) = (SyncHarness(ledger: ledger), SessionID(.peer, 1))
-            server.handle(.sessionOpened(id, from: Sample.address(1)))
-            let buckets = other.bucketDigests(bits: VersionLedger.bucketBits)
-            server.receive(id, .greeting(.init(actor: Sample.actor(1), fingerprint: other.fingerprint, buckets: buckets)), isFirst: true)
-            #expect(seen(server) == (head == 9 ? [IntervalSet(1...9)] : []))
-        }
+    @Test("handover: an equal digest counts only for a release that cannot tell its position", arguments: [true, false])
+    func digests(tellsPosition: Bool) {
+        var bench = Bench()
+        bench.machine.agrees(Sample.record(1), with: bench.ledger, tellsPosition: tellsPosition, now: .zero)
+        #expect(bench.at(0)?.reason == (tellsPosition ? nil : .complete))
     }
 }

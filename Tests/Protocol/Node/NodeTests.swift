@@ -52,28 +52,23 @@ import Testing
         #expect(effects.notifications == [])
     }
 
-    @Test("node: a handover continues while a peer fetches one of this node's large values in parts")
-    func handoverOfParts() {
-        func outcome(writer: Int) -> HandoverOutcome.Reason? {
-            var ledger = VersionLedger()
-            ledger.apply(.completed(Sample.actor(0), versions: 1...1))
-            var node = Node(configuration: Sample.configuration(0), ledger: ledger, members: [])
-            var effects = Effects()
-            let now = Instant.zero + .seconds(30)
-            var session = ServedSession(
-                id: SessionID(.peer, 1), client: Sample.address(1), liveness: SessionLiveness(heardAt: now),
-                decoder: FrameDecoder(cluster: 7, limit: 1_024))
-            session.large = (Sample.chunk(writer, 1), Fingerprint.zero)
-            node.sync.served.append(session)
-            node.beginHandover(timeout: .seconds(60), now: .zero)
-            node.noteServedParts()
-            let ended = node.handover.advance(
-                address: Sample.address(0), ledger: ledger, hasPeers: true, peers: { [Sample.address(1)] }, member: { _ in nil }, now: now,
-                into: &effects)
-            return ended?.reason
-        }
-        #expect(outcome(writer: 0) == nil)
-        #expect(outcome(writer: 1) == .stalled)
+    @Test("node: a handover continues while a peer fetches a large value in parts", arguments: [true, false])
+    func handoverOfParts(isFetched: Bool) {
+        var ledger = VersionLedger()
+        ledger.apply(.completed(Sample.actor(0), versions: 1...1))
+        var node = Node(configuration: Sample.configuration(0), ledger: ledger, members: [])
+        var effects = Effects()
+        let now = Instant.zero + .seconds(30)
+        var session = ServedSession(
+            id: SessionID(.peer, 1), client: Sample.address(1), liveness: SessionLiveness(heardAt: now),
+            decoder: FrameDecoder(cluster: 7, limit: 1_024))
+        if isFetched { session.large = (Sample.chunk(0, 1), Fingerprint.zero) }
+        node.sync.served.append(session)
+        node.beginHandover(timeout: .seconds(60), now: .zero, into: &effects)
+        node.noteServedParts()
+        let peer = Member(record: Sample.record(1), incarnation: 0, state: .alive)
+        let ended = node.handover.advance(ledger: ledger, hasPeers: true, members: { [peer] }, now: now, into: &effects)
+        #expect(ended?.reason == (isFetched ? nil : .stalled))
     }
 
     // MARK: The store

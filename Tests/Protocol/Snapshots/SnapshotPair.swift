@@ -130,7 +130,7 @@ final class SnapshotPair {
                 laterRequests = 0
             case .notify(let notice): notices.append(notice)
             case .arrived: chunks += 1
-            case .audit, .examine, .arrivedTogether, .ownVersionsSeen, .schedule, .measure: break
+            case .audit, .examine, .arrivedTogether, .schedule, .measure: break
             }
         }
     }

@@ -189,7 +189,7 @@ private func end(left versions: ClosedRange<UInt64>? = nil) -> SyncFrame { .end(
         arguments: [true, false])
     func broadcasts(hasCaughtUp: Bool) throws {
         let harness = SyncHarness()
-        (harness.sync.hasCaughtUp, harness.sync.isNewcomer) = (hasCaughtUp, false)
+        (harness.sync.caughtUp.isComplete, harness.sync.isNewcomer) = (hasCaughtUp, false)
         _ = try harness.fetch(from: 1, head: 100)
         let kept = [Sample.chunk(9, 101), Sample.chunk(8, 1)].map {
             harness.sync.keep($0, ledger: harness.context.ledger, now: harness.now)

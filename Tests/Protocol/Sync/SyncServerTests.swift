@@ -35,7 +35,7 @@ import Testing
             let harness = SyncHarness(ledger: ledger())
             harness.handle(.sessionOpened(id, from: Sample.address(3)))
             harness.receive(id, greeting(client), isFirst: true)
-            return harness.sync.caughtUp.includes(among: harness.context.members, ledger()) { _ in true }
+            return harness.sync.caughtUp.levelPeers(among: harness.context.members, ledger())?.isEmpty == false
         }
         #expect(isVouchedFor(by: ledger()) && !isVouchedFor(by: VersionLedger()))
     }

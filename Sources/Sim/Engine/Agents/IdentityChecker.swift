@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaStore
 
-/// Checks that no identity value is issued twice.
+/// Checks that no identity value is issued twice, and that no host runs out of them.
 ///
 /// The manual allows it in two cases, if the status of one of the hosts reports it: two hosts have claimed the same range before they
 /// heard of each other, or a host's files were rolled back or copied, and it caught up with peers that lacked the later writes too.
@@ -17,6 +17,10 @@ final class IdentityChecker {
     private var issuers: [Issue: (host: Int, actor: ActorID, rollbacks: Int)] = [:]
     /// The transaction that stored each value. Never iterated.
     private var inserts: [Issue: ActorVersion] = [:]
+    /// Those that have issued a value. Never iterated.
+    private var actors: Set<ActorID> = []
+    /// The actors with which the instances of the machine image have started. Never iterated.
+    private var instances: Set<ActorID> = []
 
     init(_ findings: AgentFindings) { self.findings = findings }
 
@@ -24,8 +28,18 @@ final class IdentityChecker {
         inserts[Issue(sequence: sequence, value: value)] = outcome.version.map { ActorVersion(host.identity, $0) }
     }
 
+    func instantiated(_ actor: ActorID, at host: SimulatedHost) {
+        guard !instances.insert(actor).inserted else { return }
+        findings.violated(.identities, "node:\(host.index) has the same actor ID as another instance of its image")
+    }
+
+    func ranOut(of sequence: String, at host: SimulatedHost) {
+        findings.violated(.identities, "node:\(host.index) has no value left for \(sequence)")
+    }
+
     func issued(_ value: Int64, of sequence: String, at host: SimulatedHost) {
         findings.outcome.identities += 1
+        if actors.insert(host.identity).inserted { findings.outcome.identityIssuers += 1 }
         let issuer = (host.index, host.identity, host.rollbacks)
         let issue = Issue(sequence: sequence, value: value)
         // Nothing is left to collide with.

@@ -1,0 +1,51 @@
+// Goal: only a permanent member that has synced speaks for the cluster, and hosts without one still do not wait for each other.
+
+import PatinaProtocol
+import Testing
+
+@testable import PatinaHost
+
+@Suite struct PeerEvidenceTests {
+    private static let (ash, birch) = (ActorID(high: 1, low: 1), ActorID(high: 1, low: 2))
+
+    /// A host that is level with ash. If it had synced before, it also knew birch.
+    private func evidence(_ standing: SyncStanding?, hadSynced: Bool = true, isPermanent: Bool = true, isBirchGone: Bool = false)
+        -> PeerEvidence
+    {
+        var evidence = PeerEvidence(hadSynced: hadSynced, awaited: hadSynced ? [Self.ash, Self.birch] : [])
+        evidence.level(with: [LevelPeer(Self.ash, standing)])
+        evidence.sampled()
+        evidence.review(isPermanent: { _ in isPermanent }, expected: { isBirchGone ? [Self.ash] : [Self.ash, Self.birch] })
+        return evidence
+    }
+
+    @Test("evidence: a permanent member that has synced is a witness, and so is one of an earlier release")
+    func witness() {
+        for standing in [SyncStanding.current, .synced, nil] {
+            let result = evidence(standing)
+            #expect(result.suffices && result.isWitnessed && !result.awaitsWitness && result.standing(in: .current) == .current)
+        }
+    }
+
+    @Test("evidence: an empty peer, or a copy of one that had not caught up, shows nothing while a permanent host is missing")
+    func emptyPeer() {
+        for standing in [SyncStanding.unsynced, .copied] {
+            #expect(!evidence(standing).suffices && evidence(standing).awaitsWitness)
+            let rest = evidence(standing, isBirchGone: true)
+            #expect(rest.suffices && !rest.awaitsWitness && !rest.isWitnessed)
+        }
+    }
+
+    @Test("evidence: an ephemeral peer is enough for serving and writing, but is no witness")
+    func ephemeralPeer() {
+        let result = evidence(.current, isPermanent: false)
+        #expect(result.suffices && result.awaitsWitness && result.standing(in: .current) == .synced)
+    }
+
+    @Test("evidence: empty hosts sync by meeting, but a copy of a host that had not caught up cannot vouch for it")
+    func newHost() {
+        #expect(evidence(.unsynced, hadSynced: false).standing(in: .current) == .current)
+        #expect(evidence(.synced, hadSynced: false).standing(in: .current) == .copied)
+        #expect(evidence(.current, hadSynced: false).standing(in: .current) == .current)
+    }
+}

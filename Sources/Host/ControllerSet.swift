@@ -196,7 +196,8 @@ package final class ControllerSet: ControllerContext {
         } else {
             return nil
         }
-        return "\(cause). It accepts no writes, and none of its rows reach another host. \(repair)To join again as a new host, stop the agent, "
+        return
+            "\(cause). It accepts no writes, and none of its rows reach another host. \(repair)To join again as a new host, stop the agent, "
             + "move its database, configuration and keys away, and run `patina init join` with a new token"
     }
 

@@ -38,7 +38,8 @@ struct IdentityTests {
         #expect(try [allocator.next(steps), allocator.next(steps)] == [5_000_000, 5_000_010])
     }
 
-    @Test(arguments: IdentityWidth.allCases) func nodesThatKnowEachOtherGetDifferentRangesWithoutSeeingAClaim(_ width: IdentityWidth) throws {
+    @Test(arguments: IdentityWidth.allCases) func nodesThatKnowEachOtherGetDifferentRangesWithoutSeeingAClaim(_ width: IdentityWidth) throws
+    {
         let nodes = (1...100).map { ActorID(high: 7, low: $0) }
         var ranges: [IdentityRange] = []
         for node in nodes {

@@ -111,25 +111,29 @@ def test_rolled_back_host_asks_its_peer_for_keys(workspace: Workspace) -> None:
     await_orders([second], 5)
     roll_back(first, files)
     keys = order(first.start(), "new")
-    if set(keys) & set(lost):
-        # On a busy machine, the peer may not respond within the few seconds that the host waits.
-        wait_until(lambda: COLLISION in status(first), 40, "the host reports the collision")
-    else:
-        await_orders([first, second], 10)
+    check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")
+    await_orders([first, second], 10)
 
 
-def test_rolled_back_host_reports_a_collision(workspace: Workspace) -> None:
-    """Without a peer, a host that was rolled back stays writable. It reports the collision once it learns of it, and moves on."""
+def test_rolled_back_host_without_a_peer(workspace: Workspace) -> None:
+    """Without a peer, a host that was rolled back stays writable, and takes its keys from a new range."""
     first, second = shop(workspace)
     files = save(first)
     lost = order(first.start(), "lost")
     await_orders([second], 6)
     second.terminate()
     roll_back(first, files)
-    check_equal(order(first.start(), "new"), lost, "the keys of a host that cannot know of its rollback")
-    second.start()
-    wait_until(lambda: COLLISION in status(first), 40, "the host reports the collision")
-    check(order(first, "later")[0] >= 2**30, "the host has kept its range")
+    keys = order(first.start(), "new")
+    check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")
+    await_orders([first, second.start()], 11)
+    check(COLLISION not in status(first), status(first))
+
+
+def test_founder_counts_from_one(workspace: Workspace) -> None:
+    """Applications look for the row with the key 1, also if they are installed after other hosts have joined."""
+    first, second = shop(workspace, orders=0)
+    check(order(second, "other", 1) != [1], "another host has taken the first key")
+    check_equal(order(first, "first", 2), [1, 2], "the founder's keys")
 
 
 def run_without_the_port(host: Server, orders: int) -> None:
@@ -170,23 +174,6 @@ def test_rollback_to_before_the_first_key(workspace: Workspace) -> None:
     check(COLLISION not in status(second), status(second))
 
 
-def test_restart_does_not_hide_a_collision(workspace: Workspace) -> None:
-    """A host that is killed as soon as its lost writes have returned still reports the collision, and leaves its range."""
-    first, second = shop(workspace)
-    files = save(first)
-    order(first.start(), "lost")
-    await_orders([second], 6)
-    second.terminate()
-    roll_back(first, files)
-    order(first.start(), "new", 1)
-    second.start()
-    wait_until(lambda: first.client().scalar("SELECT count(*) FROM orders") == 6, 40, "the lost rows return", 0.002)
-    first.kill()
-    # A restart clears a problem that the previous process has reported.
-    check(order(first.start(), "later")[0] >= 2**30, "the host has kept its range")
-    check(COLLISION in first.log_text(), first.log_end())
-
-
 def test_restored_founder_does_not_count_from_one(workspace: Workspace) -> None:
     """A backup from before the first key has no claim, but its host may have handed out the low keys since."""
     host, backup = Server(workspace, "host", shared=True).start(), workspace.directory / "backup.db"
@@ -211,21 +198,39 @@ def test_skipped_numbers_are_no_gap_after_a_restart(workspace: Workspace) -> Non
     check_equal(second.start().client().request("GET", "/v1/status").json["gaps"], 0, "the gaps without a peer")
 
 
-def test_second_rollback_is_reported(workspace: Workspace) -> None:
-    """The cluster lists the range as retired since the first rollback, but the host uses it again before it can know."""
+def roll_back_with_its_peer(workspace: Workspace) -> tuple[Server, Server]:
+    """The first host repeats a key, because the only peer that it meets lacks its lost writes too. The second host has them, and is down."""
     first, second = shop(workspace)
+    third = Server(workspace, "third", first, shared=True).start()
+    wait_until(lambda: third.client().request("GET", "/v1/ready").status == 200, 20, "the third host is ready")
+    third.terminate()
     files = save(first)
-    order(first.start(), "lost")
+    lost = order(first.start(), "lost")
     await_orders([second], 6)
-    roll_back(first, files)
-    first.start()
-    retired = "SELECT count(*) FROM patina_identity_ranges WHERE is_retired"
-    wait_until(lambda: execute(second.port, retired) == [["1"]], 40, "the peer knows that the range is retired")
     second.terminate()
     roll_back(first, files)
-    order(first.start(), "new")
+    third.start()
+    check_equal(order(first.start(), "new", 1), lost[:1], "the key of a host that cannot know of its rollback")
+    return first, second
+
+
+def test_collision_is_reported(workspace: Workspace) -> None:
+    """A host that has repeated a key reports that once its lost writes return, and moves on."""
+    first, second = roll_back_with_its_peer(workspace)
     second.start()
     wait_until(lambda: COLLISION in status(first), 40, "the host reports the collision")
+    check(order(first, "later")[0] >= 2**30, "the host has kept its range")
+
+
+def test_restart_does_not_hide_a_collision(workspace: Workspace) -> None:
+    """A host that is killed as soon as its lost writes have returned still reports the collision, and leaves its range."""
+    first, second = roll_back_with_its_peer(workspace)
+    second.start()
+    wait_until(lambda: first.client().scalar("SELECT count(*) FROM orders") == 6, 40, "the lost rows return", 0.002)
+    first.kill()
+    # A restart clears a problem that the previous process has reported.
+    check(order(first.start(), "later")[0] >= 2**30, "the host has kept its range")
+    check(COLLISION in first.log_text(), first.log_end())
 
 
 def test_restart_after_a_restore_keeps_the_new_range(workspace: Workspace) -> None:

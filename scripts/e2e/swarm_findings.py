@@ -102,12 +102,22 @@ def test_checks_stay_in_force(workspace):
         check(count >= 95, f"{mutant} fails only {count} of 100 seeds")
 
 
+@nightly
+@cpu_bound
+@time_limit(3_600)
+def test_ephemeral_keys(workspace):
+    """3,000 ephemeral hosts come and go, six at a time. No serial key repeats, and no insert fails."""
+    scenario = workspace.root / "scenarios/membership/ephemeral-keys.toml"
+    report = json.loads(run([workspace.patina, "sim", "run", scenario, "--set", "run.duration=1020s", "--json"], timeout=None).stdout)
+    check(report["metrics"]["host.identity_issuers"] >= 3_000, f"too few hosts: {report['metrics']['host.identity_issuers']}")
+
+
 @cpu_bound
 @time_limit(300)
 def test_resume(workspace):
     """A swarm that is killed and resumed has the report of one that ran through."""
     out = workspace.directory / "swarm"
-    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/handover-to-leaving-host.toml", "--jobs", "2",
+    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/row-before-insert.toml", "--jobs", "2",
                "--set", "node.checks.accept_known_faults=true", "--shard", "2/3", "--json", "--out", out]
 
     def report(*options):
@@ -129,4 +139,4 @@ def test_resume(workspace):
     resumed = report("--seeds", saved["count"], "--resume")
     whole = report("--seeds", saved["count"])
     check_equal(resumed, {**whole, "events": whole["events"] + 1}, "the resumed report, which keeps the checkpoint's counts")
-    check_equal([each["name"] for each in whole["known_faults"]], ["handover-to-leaving-host"], "the known faults")
+    check_equal([each["name"] for each in whole["known_faults"]], ["row-before-insert"], "the known faults")

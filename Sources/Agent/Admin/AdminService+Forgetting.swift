@@ -38,7 +38,8 @@ extension AdminService {
     private static func refusal(toForget name: String, _ status: TelemetrySnapshot) -> String {
         let named = status.hosts.filter { $0.member.member.attributes.host == name }
         if named.contains(where: \.isSelf) { return "\(name) is this host: stop its agent, and run the command on another host" }
-        return "\(name) \(named.contains { $0.fate == .alive } ? "is alive" : "may still be alive"), so it was not forgotten: stop its agent "
+        return
+            "\(name) \(named.contains { $0.fate == .alive } ? "is alive" : "may still be alive"), so it was not forgotten: stop its agent "
             + "first, or shut it out with `patina cluster remove --force`. A host that has just failed counts as down after a few seconds"
     }
 }

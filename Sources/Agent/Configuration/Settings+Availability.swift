@@ -10,7 +10,7 @@ extension Settings {
         ) { (reader, key, new) throws(ConfigurationError) in new.availability.isStrict = try reader.boolean(key) ?? true },
         Setting(
             "gossip.write_delay_secs", ours: true, "20",
-            "the most seconds for which a new or restored node [delays writes](../guides/availability.md#first-writes), 0 to 86400"
+            "the most seconds for which a starting node [delays writes](../guides/availability.md#first-writes), 0 to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.duration(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
         },

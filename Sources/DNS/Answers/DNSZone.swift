@@ -79,7 +79,9 @@ struct DNSZone {
     /// A node whose copy is out of date gives the answers that it has, and does not deny a name.
     mutating func answer(_ name: DNSName, _ type: DNSType, from client: Address? = nil) -> PreparedAnswer? {
         let answer = cachedAnswer(name, type, from: client)
-        guard case .records(let records) = answer, records.code == .noSuchName, !catalogue.availability.mayAnswerEmpty else { return answer }
+        guard case .records(let records) = answer, records.code == .noSuchName, !catalogue.availability.mayAnswerEmpty else {
+            return answer
+        }
         return .records(DNSAnswer(code: .failure, isAuthoritative: false))
     }
 

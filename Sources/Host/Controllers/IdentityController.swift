@@ -157,7 +157,8 @@ package final class IdentityController: Controller {
         let sizes = IdentityWidth.allCases.map { width in published.lazy.filter { $0.width == width }.reduce(0) { $0 &+ $1.size } }
         let initial = initialSizes ?? sizes
         initialSizes = initial
-        scarce = IdentityWidth.allCases.indices.filter { sizes[$0] > initial[$0] }.map { IdentityWidth.allCases[$0] }.filter(widths.contains)
+        scarce = IdentityWidth.allCases.indices.filter { sizes[$0] > initial[$0] }.map { IdentityWidth.allCases[$0] }.filter(
+            widths.contains)
     }
 
     private func retired(_ retirement: IdentityAllocator.Retirement, in context: any ControllerContext) {

@@ -22,7 +22,9 @@ final class TombstoneController: Controller {
         context.wake(self, at: context.now + Self.interval)
         guard !isWriting else { return }
         isWriting = true
-        let (hasFullHistory, audit) = (context.node.hasFullHistory && (context.view.hasCaughtUp || context.isAlone), context.node.auditStatus)
+        let (hasFullHistory, audit) = (
+            context.node.hasFullHistory && (context.view.hasCaughtUp || context.isAlone), context.node.auditStatus
+        )
         // A node without peers has missed nothing.
         let isAudited = !context.expectsOthers && context.isAlone || audit.passes > 0 && audit.left == 0 && audit.unresolved.isEmpty
         context.write(.ordinary) { store, _ in

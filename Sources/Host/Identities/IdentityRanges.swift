@@ -47,7 +47,9 @@ struct IdentityRanges {
         own.filter { $0.width == width && !$0.isRetired }.sorted { $0.span.lowerBound < $1.span.lowerBound }
     }
 
-    func owns(_ value: Int64, _ width: IdentityWidth) -> Bool { own.contains { $0.width == width && !$0.isRetired && $0.span.contains(value) } }
+    func owns(_ value: Int64, _ width: IdentityWidth) -> Bool {
+        own.contains { $0.width == width && !$0.isRetired && $0.span.contains(value) }
+    }
 
     /// Whether an earlier start from the same files could hand out the same values.
     func isPredictable(_ width: IdentityWidth) -> Bool {
@@ -171,7 +173,8 @@ struct IdentityRanges {
     mutating func retireOverlapping() {
         for (index, range) in own.enumerated() where !range.isRetired {
             own[index].isRetired = foreign.contains { other in
-                other.overlaps(range) && !other.isRetired && (other.isWholeBlock == range.isWholeBlock ? other.node < node : other.isWholeBlock)
+                other.overlaps(range) && !other.isRetired
+                    && (other.isWholeBlock == range.isWholeBlock ? other.node < node : other.isWholeBlock)
             }
         }
     }

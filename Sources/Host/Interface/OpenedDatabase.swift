@@ -45,7 +45,9 @@ extension Store {
     /// - Returns: whether the store must be closed and opened again.
     package func leaveImage(_ exit: ImageExit) throws(StoreError) -> Bool {
         let database = try OpenedDatabase(self)
-        guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else { return false }
+        guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else {
+            return false
+        }
         // Instances that booted in the same millisecond have used the same numbers since, so the last run's versions are reissued.
         let lastRun = ledger[actor]?.complete.ranges.last
         try giveUpIdentity(above: exit == .founding ? lastRun?.upperBound ?? 0 : (lastRun?.lowerBound ?? 1) - 1)

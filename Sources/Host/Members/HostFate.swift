@@ -41,7 +41,9 @@ package struct Successors {
     init(among members: some Sequence<Member>) { self.init(members.lazy.map { ($0.record.address, $0.attributes.host) }) }
 
     /// - Parameter name: nil if it is not known. The address then decides.
-    package func replace(_ address: Address, named name: String?) -> Bool { names[address].map { name == nil || $0.contains(name) } ?? false }
+    package func replace(_ address: Address, named name: String?) -> Bool {
+        names[address].map { name == nil || $0.contains(name) } ?? false
+    }
 
     func replace(_ member: Member) -> Bool { replace(member.record.address, named: member.attributes.host) }
 }

@@ -219,7 +219,9 @@ struct WriteHandover: Sendable {
         guard !known.isEmpty, known.allSatisfy({ $0.1 != nil }) else { return rest }
         var lackedBySome = VersionSets()
         for case (_, let holding?) in known {
-            for (writer, versions) in rest { lackedBySome.insert(versions.subtracting(holding.versions[writer] ?? IntervalSet()), of: writer) }
+            for (writer, versions) in rest {
+                lackedBySome.insert(versions.subtracting(holding.versions[writer] ?? IntervalSet()), of: writer)
+            }
         }
         return lackedBySome
     }

@@ -71,7 +71,10 @@ struct CaughtUpTracker: Sendable {
     }
 
     private static func put(_ peer: LevelPeer, in list: inout [LevelPeer]) {
-        if let index = list.firstIndex(where: { $0.actor == peer.actor }) { return list[index] = peer }
+        if let index = list.firstIndex(where: { $0.actor == peer.actor }) {
+            list[index] = peer
+            return
+        }
         if list.count == peerLimit { list.removeFirst() }
         list.append(peer)
     }

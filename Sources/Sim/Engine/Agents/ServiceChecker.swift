@@ -95,7 +95,9 @@ final class ServiceChecker {
             let query = Statement(sql, .positional([.text(host.name)]))
             return (try? observer.process?.rows(of: query)) != (try? host.process?.rows(of: query))
         }
-        guard mayDiffer, differ("id") else {
+        // The versions that a host refuses make it withhold later ones, which may change only a status.
+        let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
+        guard mayDiffer, differ(withholds ? "id || status" : "id") else {
             let fault = KnownFault(behind: check, at: observer, about: host, history) { differ("id || status") }
             let pair = [observer.index, host.index]
             if let fault { marks[pair] = (fault, now) }

@@ -162,7 +162,8 @@ extension FaultKind {
             "image", "like `wipe`, but the disk has the empty database of a machine image, which is the same for all its instances",
             keys: [.select, .loses], notLive: "a live run does not set its hosts up with `patina init`"
         ) { planning in
-            planning.whole(DiskAction(fault: .wipe, nodes: planning.nodes(), losesNothing: planning.word("loses") == "nothing", isImage: true))
+            planning.whole(
+                DiskAction(fault: .wipe, nodes: planning.nodes(), losesNothing: planning.word("loses") == "nothing", isImage: true))
         },
         reusedAddress,
         FaultKind(

@@ -1,0 +1,112 @@
+"""Instances of a machine image in which the Debian package's agent has run (docs/guides/hosts.md, "Autoscaling groups")."""
+
+import concurrent.futures
+import shutil
+import signal
+import subprocess
+
+from postgres_frames import execute
+from support import InitAgent, Workspace, check_equal, free_ports, wait_until
+
+TIMEOUT = 60
+WARNING = "no peer has confirmed"
+
+
+class PackagedAgent(InitAgent):
+    """An agent with the package's configuration, in a directory and on ports of its own."""
+
+    def __init__(self, workspace: Workspace, name: str, image: "PackagedAgent | None" = None) -> None:
+        super().__init__(workspace, name)
+        (self.pg_port,) = free_ports(1)
+        (self.directory / "schema").mkdir(parents=True)
+        text = (workspace.root / "packaging/debian/config.toml").read_text()
+        for old, new in {
+            "/var/lib/patina": self.database.parent, "/etc/patina": self.directory, "/run/patina": self.directory,
+            ":8080": f":{self.api_port}", ":4001": f":{self.gossip_port}",
+        }.items():
+            text = text.replace(old, str(new))
+        self.configuration.write_text(f'{text}\n[[api.pg]]\naddr = "127.0.0.1:{self.pg_port}"\n')
+        if image:
+            shutil.copytree(image.database.parent, self.database.parent)
+
+    def init(self, *arguments: str, token: str = "") -> None:
+        command = [self.patina, "--config", self.configuration, "init", *arguments, "--host-name", self.name]
+        done = subprocess.run(command, input=token, text=True, capture_output=True, check=False, timeout=120)
+        check_equal(done.returncode, 0, f"the exit code of init, which says {done.stderr}")
+
+    def serve(self) -> "PackagedAgent":
+        self.start()
+        wait_until(lambda: self.client().request("GET", "/v1/ready").status == 200, TIMEOUT, f"{self.name} is ready")
+        wait_until(lambda: "agent ready" in self.log_text(), TIMEOUT, f"{self.name} has its admin socket")
+        return self
+
+    def order(self, count: int) -> list[int]:
+        insert = f"INSERT INTO orders (who) VALUES ('{self.name}') RETURNING id"
+        return [int(str(execute(self.pg_port, insert)[0][0])) for _ in range(count)]
+
+    def actor(self) -> str:
+        return str(self.client().request("GET", "/v1/status").json["actor"])
+
+
+def await_orders(hosts: list[PackagedAgent], count: int) -> None:
+    for host in hosts:
+        wait_until(lambda host=host: host.client().scalar("SELECT count(*) FROM orders") == count, TIMEOUT, f"{host.name} has {count} rows")
+
+
+def test_instances(workspace: Workspace) -> None:
+    """Three instances start together under writes and lose nothing. Two of them then retire behind a cut link, and are warned."""
+    image = PackagedAgent(workspace, "image")
+    image.edit(f'schema_paths = ["{image.directory}/schema"]', 'schema = "shared"')
+    image.serve().terminate()
+    founder, *instances = hosts = [PackagedAgent(workspace, name, image) for name in ("founder", "ash", "birch", "cedar")]
+    for host in hosts:
+        host.edit(f'schema_paths = ["{host.directory}/schema"]', 'schema = "shared"')
+    founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    execute(founder.serve().pg_port, "CREATE TABLE orders (id serial PRIMARY KEY, who text)")
+    token = founder.cli("join-token", "create", "--ephemeral").stdout
+
+    def launch(host: PackagedAgent) -> list[int]:
+        host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", token=token)
+        return host.serve().order(20)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        launches, keys = [pool.submit(launch, host) for host in instances], founder.order(1)
+        while concurrent.futures.wait(launches, 0.05).not_done:
+            keys += founder.order(1)
+        keys += [key for each in launches for key in each.result()]
+    check_equal((keys[0], len(set(keys))), (1, len(keys)), "the founder's first key, and the number of different keys")
+    await_orders(hosts, len(keys))
+    check_equal(len({host.actor() for host in hosts}), 4, "the number of actor IDs")
+    check_equal([host.name for host in hosts if "cloned" in host.log_text()], [], "the hosts that took each other for clones")
+
+    founder.started_process.send_signal(signal.SIGSTOP)
+    instances[0].order(5)
+    await_orders(instances, len(keys) + 5)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(lambda host: host.terminate(TIMEOUT), instances[:2]))
+    founder.started_process.send_signal(signal.SIGCONT)
+    check_equal([WARNING in host.log_text() for host in instances[:2]], [True, True], "whether the writer and its neighbour are warned")
+
+
+def test_rows_of_the_image(workspace: Workspace) -> None:
+    """An instance keeps the rows of its image and those that it wrote before it joined. A member keeps its actor ID if it joins again."""
+    image, founder = PackagedAgent(workspace, "image"), PackagedAgent(workspace, "founder")
+    schema = "CREATE TABLE orders (id INTEGER NOT NULL PRIMARY KEY, who TEXT);"
+    for host in (image, founder):
+        (host.directory / "schema/orders.sql").write_text(schema)
+    image.serve().client().execute("INSERT INTO orders VALUES (0, 'image')")
+    image.terminate()
+    founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    token, instances = founder.serve().cli("join-token", "create").stdout, []
+    for number, name in enumerate(("ash", "birch"), 1):
+        host = PackagedAgent(workspace, name, image)
+        (host.directory / "schema/orders.sql").write_text(schema)
+        host.serve().client().execute(f"INSERT INTO orders VALUES ({number}, '{name}')")
+        host.terminate()
+        host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", token=token)
+        instances.append(host.serve())
+    await_orders([founder, *instances], 3)
+    host, actor = instances[0], instances[0].actor()
+    host.terminate()
+    host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", "--json", token=token)
+    check_equal(host.serve().actor(), actor, "the actor ID of a member")

@@ -21,7 +21,7 @@ import Testing
 
     @Test("evidence: a permanent member that has synced is a witness, and so is one of an earlier release")
     func witness() {
-        for standing in [SyncStanding.current, .synced, nil] {
+        for standing in [SyncStanding.current, .serving, .synced, nil] {
             let result = evidence(standing)
             #expect(result.suffices && result.isWitnessed && !result.awaitsWitness && result.standing(in: .current) == .current)
         }
@@ -39,13 +39,14 @@ import Testing
     @Test("evidence: an ephemeral peer is enough for serving and writing, but is no witness")
     func ephemeralPeer() {
         let result = evidence(.current, isPermanent: false)
-        #expect(result.suffices && result.awaitsWitness && result.standing(in: .current) == .synced)
+        #expect(result.suffices && result.awaitsWitness && result.standing(in: .current) == .serving)
     }
 
     @Test("evidence: empty hosts sync by meeting, but a copy of a host that had not caught up cannot vouch for it")
     func newHost() {
         #expect(evidence(.unsynced, hadSynced: false).standing(in: .current) == .current)
-        #expect(evidence(.synced, hadSynced: false).standing(in: .current) == .copied)
+        #expect(!evidence(.synced, hadSynced: false).suffices)
+        #expect(evidence(.serving, hadSynced: false).standing(in: .current) == .copied)
         #expect(evidence(.current, hadSynced: false).standing(in: .current) == .current)
     }
 }

@@ -64,6 +64,13 @@ struct IdentityTests {
         #expect(try hasty.next(regular) >= IdentityWidth.regular.blockSize)
     }
 
+    @Test func aLargeIncrementDoesNotTakeARangeForEachValue() throws {
+        let allocator = Disk().allocator(1)
+        allocator.update(rivals: [IdentityRival(ActorID(high: 7, low: 2))])
+        for _ in 0..<3_000 { _ = try allocator.next(sequence(.regular, increment: 5_000)) }
+        #expect(allocator.ownRanges.count < 100)
+    }
+
     @Test func scarcityIsReportedBeforeTheValuesRunOut() throws {
         var (published, warnings): ([IdentityRange], Int) = ([], 0)
         for node in UInt64(1)...2_000 {

@@ -78,6 +78,7 @@ def test_instances(workspace: Workspace) -> None:
     await_orders(hosts, len(keys))
     check_equal(len({host.actor() for host in hosts}), 4, "the number of actor IDs")
     check_equal([host.name for host in hosts if "cloned" in host.log_text()], [], "the hosts that took each other for clones")
+    check_equal(sorted(each[0] for each in founder.client().query("SELECT host FROM __patina_members")), ["ash", "birch", "cedar", "founder"], "hosts")
 
     founder.started_process.send_signal(signal.SIGSTOP)
     instances[0].order(5)
@@ -110,3 +111,21 @@ def test_rows_of_the_image(workspace: Workspace) -> None:
     host.terminate()
     host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", "--json", token=token)
     check_equal(host.serve().actor(), actor, "the actor ID of a member")
+
+
+def test_keys_from_before_the_cluster(workspace: Workspace) -> None:
+    """The founder continues with its serial keys. A host that joins with the same keys reports that their rows have merged."""
+    founder, ash = hosts = [PackagedAgent(workspace, name) for name in ("founder", "ash")]
+    for host in hosts:
+        host.edit(f'schema_paths = ["{host.directory}/schema"]', 'schema = "shared"')
+        execute(host.serve().pg_port, "CREATE TABLE orders (id serial PRIMARY KEY, who text)")
+        host.order(2)
+        wait_until(lambda host=host: host.client().query("SELECT 1 FROM __patina_cluster WHERE kind = 'identity_ranges'"), 20, "a claim")
+        host.terminate()
+    founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    execute(founder.serve().pg_port, "CREATE TABLE later (id serial PRIMARY KEY)")
+    check_equal(execute(founder.pg_port, "INSERT INTO later DEFAULT VALUES RETURNING id"), [["1"]], "the first key of a new table")
+    check_equal((2 < founder.order(1)[0] < 100, "both claimed" in founder.log_text()), (True, False), "the founder's next key, and log")
+    ash.init("join", "--address", f"127.0.0.1:{ash.gossip_port}", token=founder.cli("join-token", "create").stdout)
+    ash.start()
+    wait_until(lambda: "both claimed" in ash.log_text(), TIMEOUT, "ash reports the overlap")

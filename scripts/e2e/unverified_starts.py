@@ -153,13 +153,13 @@ def test_removed_host(workspace: Workspace) -> None:
     answer = cedar.client().request("POST", "/v1/transactions", '["DELETE FROM notes"]')
     check(answer.status != 200 and "was removed" in answer.text, answer.text)
     check_equal(cedar.client().scalar("SELECT count(*) FROM notes"), 1, "the rows that cedar still serves")
-    birch.start().client().execute("INSERT INTO notes VALUES (2)")
+    birch.start().client(timeout=15).execute("INSERT INTO notes VALUES (2)")
     check_equal(birch.client().request("GET", "/v1/ready").status, 503, "birch's readiness once it has given up waiting")
 
 
 @nightly
 def test_empty_peer(workspace: Workspace) -> None:
-    """A rolled-back signer that meets only an empty host admits nobody, says so, and later learns that the token is revoked."""
+    """A rolled-back signer that meets only an empty host is unready, admits nobody, says so, and later learns that the token is revoked."""
     (ash, birch, cedar), token = cluster(workspace, "ash", "birch", "cedar")
     files = snapshot(ash)
     ready(ash.start())
@@ -167,13 +167,19 @@ def test_empty_peer(workspace: Workspace) -> None:
     for host in (ash, birch, cedar):
         host.terminate()
     roll_back(ash, files)
-    for path in birch.database.parent.glob("state.db*"):
-        path.unlink()
+    for path in birch.database.parent.glob("*state.db*"):
+        if path.is_file():
+            path.unlink()
     ash.start()
     birch.start()
     workspace.wait_for_members([ash, birch])
     await_status(ash, "this signer has not caught up")
+    birch.terminate()
+    birch.start()
+    workspace.wait_for_members([ash, birch])
     elm = InitAgent(workspace, "elm")
     check_equal(join(elm, token).get("changed"), None, "whether elm was admitted")
+    check_equal([host.client().request("GET", "/v1/ready").status for host in (ash, birch)], [503, 503], "the readiness")
     cedar.start()
+    ready(ash, birch)
     wait_until(lambda: join(elm, token).get("code") == "join_token_revoked", TIMEOUT, "ash learns of the revocation")

@@ -74,7 +74,7 @@ package protocol SQLAccess: Sendable {
 /// What a transaction writes. It decides whether the transaction waits at the host's start, and whether a removed host accepts it.
 package enum WriteKind: Sendable {
     case application
-    /// The built-in table of keys and values.
+    /// A put or a delete of one key, which wins whatever the host has missed.
     case keys
     /// The host's own rows in the service tables.
     case services

@@ -286,7 +286,8 @@ package struct HostSetup {
         if takesData { outcome.notes.append("changed the owner of \(data) to \(account.name)") }
         if previous != nil { outcome.notes.append("changed [gossip] in \(configurationFile); the previous file is \(previousFile)") }
         if Files.exists(configuration.database.path) {
-            outcome.notes.append("kept \(configuration.database.path): its rows will replicate to the cluster")
+            outcome.notes.append(
+                "kept \(configuration.database.path): its rows will replicate to the cluster, and merge with any of the same key")
         }
         if !extras.schema.isEmpty, schemaFolder == nil {
             outcome.notes.append("kept this host's schema files instead of the signer's: they must define the same tables")

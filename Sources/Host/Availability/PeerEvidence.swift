@@ -58,10 +58,11 @@ struct PeerEvidence {
     /// One peer that has caught up itself is enough for writing, and is usually found well before the whole sample.
     private(set) var hasCurrentPeer = false
 
-    var suffices: Bool { isSampled && (hasWitness || awaited.isEmpty) }
+    /// A copy of a host that does not serve yet must not serve either.
+    var suffices: Bool { isSampled && (hadSynced ? hasWitness || awaited.isEmpty : best != .synced) }
 
     /// All that the host knows comes from peers that had not caught up themselves.
-    private var isCopy: Bool { !hadSynced && (best == .copied || best == .synced) }
+    private var isCopy: Bool { !hadSynced && [.copied, .synced, .serving].contains(best) }
 
     var isWitnessed: Bool { hasPermanentWitness && !isCopy }
     var awaitsWitness: Bool { isCopy || !hasPermanentWitness && !awaited.isEmpty }
@@ -69,6 +70,10 @@ struct PeerEvidence {
     func standing(in phase: HostView.Phase) -> SyncStanding {
         guard hadSynced || suffices else { return .unsynced }
         if isCopy { return .copied }
-        return (phase == .current || phase == .loading && suffices) && !awaitsWitness ? .current : .synced
+        switch phase {
+        case .catchingUp, .gaveUp: return .synced
+        case .current, .loading: return !awaitsWitness && (phase == .current || suffices) ? .current : .serving
+        case .alone, .cutOff, .outOfDate, .removed: return .serving
+        }
     }
 }

@@ -7,7 +7,7 @@ import PatinaStore
 /// *preparation* must have run, in which the agent loads the new rows into its service catalog.
 struct ReadinessTracker: Sendable {
     /// How long a first node waits for former peers that may be gone for good, because it was restored or they have left. They call their
-    /// bootstrap addresses every 5 to 10 seconds. Any node waits as long if it finds only peers that prove nothing.
+    /// bootstrap addresses every 5 to 10 seconds.
     static let formerPeersTimeout = Duration.seconds(15)
     /// How long a preparation waits for the members' host names. Very old releases never send one.
     static let namesTimeout = Duration.seconds(2)
@@ -16,6 +16,7 @@ struct ReadinessTracker: Sendable {
 
     /// The state of the node, as far as readiness depends on it.
     struct Facts {
+        /// The node has no peer from which it could catch up.
         var isAlone: Bool
         /// `__patina_members` is up to date, and has the attributes of all present members.
         var areMembersListed: Bool
@@ -27,8 +28,6 @@ struct ReadinessTracker: Sendable {
         var withholdsRows = false
         /// Every deferred version follows a missing one of a writer that is gone, which may have had the DDL that it needs.
         var isSchemaChangeLost = false
-        /// The node is level with its peers, but they do not suffice (`PeerEvidence`).
-        var lacksWitness = false
     }
 
     private enum Preparation { case alone, withPeers, obsolete }
@@ -119,8 +118,9 @@ struct ReadinessTracker: Sendable {
 
     /// - Returns: true if a preparation must start now. Call `prepared` when it has finished.
     mutating func advance(to now: Instant, _ facts: Facts) -> Bool {
-        let timeout = facts.lacksWitness ? peerTimeout ?? Self.formerPeersTimeout : facts.isAlone || isStandalone ? peerTimeout : nil
-        if !isCurrent, let timeout, now - startedAt >= timeout { (isCurrent, dueSince) = (true, now) }
+        if !isCurrent, facts.isAlone || isStandalone, let peerTimeout, now - startedAt >= peerTimeout {
+            (isCurrent, dueSince) = (true, now)
+        }
         schemaLostSince = isPrepared && facts.isSchemaChangeLost ? schemaLostSince ?? now : nil
         let hasGivenUp = now - (schemaLostSince ?? now) >= Self.lostSchemaTimeout
         let isApplied = (facts.deferredVersions == 0 || hasGivenUp) && !facts.withholdsRows

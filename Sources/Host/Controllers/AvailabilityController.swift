@@ -37,7 +37,8 @@ package final class AvailabilityController: Controller {
         let (own, wall, limits) = (database.actor, settings.store.wallClock() / 1_000_000, settings.availability)
         (self.table, startedAt, deferredVersions) = (table, now, environment.deferredVersions)
         told = (HostView(), nil, database.memory?.mark, nil, false)
-        let rows = (database.memory?.members ?? []).map { stored -> (row: MemberChanges.Row, since: Instant) in
+        let rows = (database.memory?.members ?? []).filter { $0.row.record.actor != database.former?.actor }.map {
+            stored -> (row: MemberChanges.Row, since: Instant) in
             var row = stored.row
             if known.hosts[row.record.actor]?.isEphemeral == true { row.attributes = row.attributes.markedEphemeral() }
             // The bounds keep a damaged time from overflowing.
@@ -168,7 +169,7 @@ package final class AvailabilityController: Controller {
         weighEvidence(in: context)
         // The schema's controller may start work that readiness has to wait for.
         announceView(in: context)
-        let mustPrepare = (readiness.needsClock || lacksWitness) && readiness.advance(to: now, readinessFacts(in: context))
+        let mustPrepare = readiness.needsClock && readiness.advance(to: now, readinessFacts(in: context))
         advanceDelay(in: context)
         announceView(in: context)
 
@@ -186,6 +187,11 @@ package final class AvailabilityController: Controller {
 
     private var lacksWitness: Bool { evidence.isSampled && !evidence.suffices }
 
+    /// No peer is present, none answers a session, or those that do prove nothing.
+    private func hasNoSource(in context: any ControllerContext) -> Bool {
+        context.isAlone || lacksWitness || context.node.unreachablePeers.count >= context.node.status.aliveMembers - 1
+    }
+
     private func weighEvidence(in context: any ControllerContext) {
         evidence.review { actor in
             context.node.member(actor).map { !$0.attributes.isEmpty && !$0.attributes.isEphemeral } ?? false
@@ -198,14 +204,15 @@ package final class AvailabilityController: Controller {
     private func readinessFacts(in context: any ControllerContext) -> ReadinessTracker.Facts {
         let (node, isShared) = (context.node, context.isSchemaShared)
         return ReadinessTracker.Facts(
-            isAlone: context.isAlone, areMembersListed: table.isIdle && members.roster.isComplete, deferredVersions: deferredVersions(),
+            isAlone: hasNoSource(in: context), areMembersListed: table.isIdle && members.roster.isComplete,
+            deferredVersions: deferredVersions(),
             awaitsSchema: context.awaitsSchema,
             withholdsRows: node.withheldWrites(at: context.now) != nil || isShared && node.refetchesOverflow,
-            isSchemaChangeLost: isShared && node.defersOnlyAfterLosses, lacksWitness: lacksWitness)
+            isSchemaChangeLost: isShared && node.defersOnlyAfterLosses)
     }
 
     private func advanceDelay(in context: any ControllerContext) {
-        guard let end = delay.end(isAlone: context.isAlone || lacksWitness) else { return }
+        guard let end = delay.end(isAlone: hasNoSource(in: context)) else { return }
         guard context.now < end, !readiness.isStandalone else {
             if delay.wait >= .applicationWrites, !readiness.isStandalone {
                 let text = "accepting writes although this host has not caught up; they may lose against older writes to the same rows"
@@ -336,6 +343,7 @@ package final class AvailabilityController: Controller {
     package func symptoms(in context: any ControllerContext) -> [Symptom] {
         let unreachable = context.node.unreachablePeers.filter { context.now - $0.since >= Self.unreachableTime }
         return (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
+            + (lacksWitness && !readiness.isCurrent && delay.wait == .nothing ? [.lacksWitness] : [])
             + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)
     }
 }

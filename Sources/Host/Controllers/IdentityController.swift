@@ -181,8 +181,15 @@ package final class IdentityController: Controller {
 
     /// An overlap that was settled before the start is not reported again, so a restart clears the problem.
     private func reportOverlaps(with published: [IdentityRange], isFirst: Bool, in context: any ControllerContext) {
-        for other in published where ownRanges.contains(where: other.overlaps) {
-            let wasSettled = isFirst && published.contains { $0.isRetired && $0.width == other.width && $0.span.overlaps(other.span) }
+        // The rows that this host wrote before it joined have keys from the ranges of its former ID.
+        let (own, former) = (context.node.configuration.actor, past.formerActor)
+        let earlier = published.filter { $0.node == former }
+        for other in published where other.node != own && !other.isInherited(by: ownRanges, from: former) {
+            let isOwn = ownRanges.contains(where: other.overlaps)
+            guard isOwn || earlier.contains(where: other.overlaps) && context.node.member(other.node)?.attributes.former?.actor != former
+            else { continue }
+            let wasSettled =
+                isFirst && (!isOwn || published.contains { $0.isRetired && $0.width == other.width && $0.span.overlaps(other.span) })
             guard knownOverlaps.insert([other.node: other.name]).inserted, !wasSettled else { continue }
             report(
                 "this node and node \(other.node) both claimed the \(other.width.typeName) identity values \(other.values.lowerBound) to "

@@ -30,7 +30,7 @@ package final class TokenController: Controller {
     private static let arrivedLimit = 1_024
 
     private let sink: any TokenSink
-    /// Revocations that have arrived. They take effect at once, because a long write may keep the store from merging them.
+    /// Revocations and rotations that have arrived. They take effect at once, because a long write may keep the store from merging them.
     private var arrived: [ClusterRecord] = []
     private let loaded: @Sendable () -> Void
     private var given: Facts?
@@ -41,9 +41,9 @@ package final class TokenController: Controller {
 
     package func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .review, .viewChanged: update(in: context)
+        case .review, .viewChanged, .timer: update(in: context)
         case .notified(.recordsArrived(let chunk)):
-            let endings = DenialRecords.records(in: chunk).filter { $0.kind == .token && $0.key.hasPrefix("revoked/") }
+            let endings = DenialRecords.records(in: chunk).filter { $0.kind == .token && !$0.key.hasPrefix("secret/") }
             arrived = (arrived + endings).suffix(Self.arrivedLimit)
             update(in: context)
         default: break
@@ -54,7 +54,10 @@ package final class TokenController: Controller {
     private func update(in context: any ControllerContext) {
         let (view, stored) = (context.view, context.records(of: .token))
         arrived.removeAll(where: stored.contains)
-        let isComplete = view.mayAnswer && (view.mayRepair || view.phase == .removed)
+        // The new secret of a rotation is still waiting for the store.
+        let isMerging = !arrived.isEmpty && context.node.status.pendingChunks > 0
+        if isMerging { context.wake(self, at: context.now + .seconds(1)) }
+        let isComplete = view.mayAnswer && (view.mayRepair || view.phase == .removed) && !isMerging
         let state: TokenState = view.delaysWrites(toBuiltInTables: false) ? .delayed : isComplete ? .complete : .incomplete
         var facts = Facts(records: stored + arrived, state: state)
         if context.settings.mutant == .revocationsIgnored { facts.records.removeAll { $0.key.hasPrefix("revoked/") } }

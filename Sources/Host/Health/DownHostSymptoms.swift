@@ -21,9 +21,14 @@ extension Symptom {
         return limited(symptoms, more: "more members are down")
     }
 
+    static let lacksWitness = Symptom(
+        .cutOff,
+        "this host is not ready, because none of the peers that it reaches has caught up with the cluster: start a permanent host that is "
+            + "down, or retire those hosts with `patina cluster remove`", about: "no witness")
+
     static func unreachable(_ member: Member) -> Symptom {
         let (record, name) = (member.record, member.attributes.host ?? "the member \(member.record.actor)")
-        let text = "this host cannot reach \(name) at \(record.address), although others can: check UDP connectivity between the two hosts"
+        let text = "this host cannot sync with \(name) at \(record.address): check that host's status, and UDP connectivity between the two"
         return Symptom(.cutOff, text, about: "link to \(record.actor)")
     }
 }

@@ -16,6 +16,8 @@ package struct DatabasePast: Sendable {
     package var floor: UInt64 = 0
     /// The actor has written nothing, and the database has never synced.
     package var isNewActor = false
+    /// The actor ID that the database has given up.
+    package var formerActor: ActorID?
     /// The node's own versions at the start.
     var versions = IntervalSet()
 

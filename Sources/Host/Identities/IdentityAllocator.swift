@@ -71,6 +71,7 @@ package final class IdentityAllocator: Sendable {
     private struct State {
         var ranges: IdentityRanges
         var lineage: UInt64
+        var former: ActorID?
         /// The node has stopped waiting for its peers, and has neither caught up nor retired its ranges since.
         var isUnverified = false
         var hasRetired = false
@@ -130,17 +131,26 @@ package final class IdentityAllocator: Sendable {
     ///   - isFounder: whether the node has no bootstrap addresses.
     ///   - lineage: changes when the database is restored or copied.
     ///   - isNewActor: the node's ID has no past, so `lineage` says nothing about it.
+    ///   - former: the ID that the database had before. A founder continues with the ranges and counters that it had under that ID.
     ///   - salt: differs between two starts from the same files.
     ///   - saved: the text that `save` was last given. It is ignored if it belongs to another node.
     ///   - save: stores a text durably before it returns.
     ///   - rangesChanged: called after `ownRanges` changed. It must not call the allocator.
     package init(
-        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, isNewActor: Bool = false, salt: UInt64 = 0, saved: String? = nil,
+        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, isNewActor: Bool = false, former: ActorID? = nil, salt: UInt64 = 0,
+        saved: String? = nil,
         save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
     ) {
         var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, salt: salt), lineage: lineage)
         var lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
-        if lines.first != Self.header(node)[...] { lines = [] }
+        let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
+        let hasLineage = savedLineage == "\(Self.lineagePrefix)\(lineage)"
+        if isFounder, isNewActor, hasLineage, let former, lines.first == Self.header(former)[...] {
+            lines.removeAll { $0.hasPrefix(Self.versionsPrefix) }
+        } else if lines.first != Self.header(node)[...] {
+            lines = []
+        }
+        state.former = former
         if lines.count >= 2 {
             state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
             state.savedRanges = state.ranges.own
@@ -149,8 +159,7 @@ package final class IdentityAllocator: Sendable {
                 state.counters[String(fields[0])] = Counter(next: next, reserved: next)
             }
         }
-        let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
-        isOutdated = savedLineage != "\(Self.lineagePrefix)\(lineage)" && !(isNewActor && lines.isEmpty)
+        isOutdated = lines.isEmpty ? lineage != 0 && !isNewActor : !hasLineage
         state.hasFounded = lines.contains(Self.founderLine[...])
         state.ranges.isFounder = isFounder || state.hasFounded
         let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
@@ -171,7 +180,7 @@ package final class IdentityAllocator: Sendable {
     package func update(published: [IdentityRange]) {
         let changed = state.withLock { state in
             let (node, before) = (state.ranges.node, state.ranges.own)
-            state.ranges.foreign = published.filter { $0.node != node }
+            state.ranges.foreign = published.filter { $0.node != node && !$0.isInherited(by: before, from: state.former) }
             state.ranges.adopt(published, usable: !state.hasReadRecords)
             state.hasReadRecords = true
             state.ranges.retireOverlapping()
@@ -266,15 +275,16 @@ package final class IdentityAllocator: Sendable {
         }
     }
 
-    /// A node that has not caught up cannot believe its counters. It gives up its ranges, but only once a statement needs them.
+    /// A node that has not caught up cannot believe its counters. It gives up its ranges, but only once a statement needs a value.
     package func setVerified(_ isVerified: Bool) {
         state.withLock { state in
-            state.isUnverified = !isVerified && !state.hasRetired
-            if state.isUnverified { state.generation += 1 }
+            guard state.isUnverified != (!isVerified && !state.hasRetired) else { return }
+            state.isUnverified.toggle()
+            state.generation += 1
         }
     }
 
-    /// Every use of a counter or a range goes through this.
+    /// Every use of a counter goes through this.
     private func withTrustedState<Result>(_ body: (inout State) throws -> Result) rethrows -> Result {
         try state.withLock { state in
             // The next value is saved together with the retirement.
@@ -291,8 +301,10 @@ package final class IdentityAllocator: Sendable {
     /// The queries for those sequences whose counters are unknown, for example because the saved state was lost.
     package func probes(for sequences: [some IdentitySequence]) -> [IdentityProbe] {
         guard !sequences.isEmpty else { return [] }
-        return withTrustedState { state in
-            sequences.compactMap { state.counters[$0.key]?.needsProbe ?? true ? Self.probe(for: $0, in: &state) : nil }
+        return state.withLock { state in
+            // The statement may need no value, and a new range has no rows yet.
+            guard !state.isUnverified else { return [] }
+            return sequences.compactMap { state.counters[$0.key]?.needsProbe ?? true ? Self.probe(for: $0, in: &state) : nil }
         }
     }
 

@@ -91,11 +91,18 @@ struct IdentityRanges {
             for from in start == lowest ? [lowest] : [start, lowest] {
                 guard let gap = firstGap(from: from, width, taken: taken, rivals: rivals) else { continue }
                 let end = min(gap.lowerBound + (previous?.size ?? width.unitSize), gap.upperBound)
-                let grows = previous?.span.upperBound == gap.lowerBound && gap.lowerBound % width.blockSize != 0
+                let grows = previous.map { canGrow($0, to: gap.lowerBound, taken: taken) } ?? false
                 return IdentityRange(node: node, width: width, span: (grows ? previous?.span.lowerBound ?? 0 : gap.lowerBound)..<end)
             }
         }
         return nil
+    }
+
+    /// A large increment skips values. They become part of the range, so that not every value needs a range of its own.
+    private func canGrow(_ range: IdentityRange, to start: Int64, taken: [Range<Int64>]) -> Bool {
+        let (end, width) = (range.span.upperBound, range.width)
+        guard end <= start, start / width.blockSize == range.block else { return false }
+        return end == start || end / width.zoneSize == start / width.zoneSize && !taken.contains { $0.overlaps(end..<start) }
     }
 
     /// In the lower half of what is left, which leaves room above it.
@@ -147,8 +154,10 @@ struct IdentityRanges {
     /// Whether most values are claimed, or this node is near the end of those that it can get.
     func runsLow(_ width: IdentityWidth) -> Bool {
         let claimed = (own + foreign).lazy.filter { $0.width == width }.reduce(0) { $0 &+ $1.size }
-        return claimed >= width.maximum / 4 * 3 || usable(width).last?.span.upperBound ?? 0 >= width.maximum / 8 * 7
-            || own.count { $0.width == width } >= Self.countLimit / 8 * 7
+        if claimed >= width.maximum / 4 * 3 || own.count(where: { $0.width == width }) >= Self.countLimit / 8 * 7 { return true }
+        guard let end = usable(width).last?.span.upperBound else { return false }
+        let nextZone = (end + width.zoneSize - 1) / width.zoneSize * width.zoneSize
+        return end >= width.maximum / 8 * 7 || firstGap(from: nextZone, width, taken: [], rivals: rivals.filter(\.isPresent)) == nil
     }
 
     /// Adds the ranges that the cluster lists for this node.

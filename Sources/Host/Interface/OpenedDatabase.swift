@@ -28,6 +28,7 @@ package struct OpenedDatabase: Sendable {
         var past = DatabasePast()
         (past.lineage, past.floor) = (memory?.lineage ?? 0, life?.floor ?? 0)
         past.versions = ledger[actor]?.complete ?? IntervalSet()
+        past.formerActor = former?.actor
         past.isNewActor = past.versions.isEmpty && memory?.mark == .never
         return past
     }
@@ -48,9 +49,11 @@ extension Store {
         guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else {
             return false
         }
-        // Instances that booted in the same millisecond have used the same numbers since, so the last run's versions are reissued.
+        // Instances may have used the same numbers since the copy, so those versions are reissued. If the files do not show when they were
+        // copied, the last run that wrote stands for that time.
         let lastRun = ledger[actor]?.complete.ranges.last
-        try giveUpIdentity(above: exit == .founding ? lastRun?.upperBound ?? 0 : (lastRun?.lowerBound ?? 1) - 1)
+        let copiedAt = life.homes.count > 1 ? life.homeFloor : (lastRun?.lowerBound ?? 1) - 1
+        try giveUpIdentity(above: exit == .founding ? lastRun?.upperBound ?? 0 : copiedAt)
         return true
     }
 }

@@ -44,7 +44,9 @@ struct WriteHandover: Sendable {
     static let questionPauses = Duration.microseconds(31_250)...Duration.milliseconds(500)
     static let askedPeers = 3
     /// The number of peers whose versions are remembered before a handover, and during one.
-    static let (rememberedPeers, answeringPeers) = (8, 64)
+    static let (rememberedPeers, answeringPeers) = (32, 64)
+    /// Up to this number of members, their digests are followed before a handover too.
+    static let followedMembers = 16
     /// The node cannot see bytes leave that it has given to the transport. They count as progress for as long as they take at 256 kbit/s.
     private static let nanosecondsPerByte: Int64 = 32_000
     private static let longestTransfer = Duration.seconds(3_600)

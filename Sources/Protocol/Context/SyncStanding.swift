@@ -5,11 +5,13 @@ package enum SyncStanding: UInt8, Hashable, Sendable {
     case unsynced = 0
     /// It has synced in this run, but only with peers that had not caught up themselves.
     case copied = 1
-    /// It had synced before its start, and has not caught up since.
+    /// It had synced before its start, and still waits for its peers.
     case synced = 2
-    case current = 3
+    /// It answers for its cluster, but has no witness or is cut off.
+    case serving = 3
+    case current = 4
     /// It sends no versions and confirms none. It still fetches them, because one may lift its removal.
-    case removed = 4
+    case removed = 5
 }
 
 extension MemberFeatures {
@@ -26,5 +28,5 @@ package struct LevelPeer: Hashable, Sendable {
     package init(_ actor: ActorID, _ standing: SyncStanding?) { (self.actor, self.standing) = (actor, standing) }
 
     /// Its versions may include those that this node has missed or lost. Others may only have what this node gave them.
-    package var isWitness: Bool { standing == nil || standing == .synced || standing == .current }
+    package var isWitness: Bool { standing.map { [.synced, .serving, .current].contains($0) } ?? true }
 }

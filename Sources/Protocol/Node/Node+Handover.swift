@@ -9,7 +9,7 @@ extension Node {
     /// Records that a peer has this node's current digest.
     mutating func noteAgreement(with peer: MemberRecord, now: Instant) {
         // In a larger cluster, this node would never know that all members have a version.
-        guard handover.isWaiting || membership.members.count <= 2 * WriteHandover.rememberedPeers, let member = member(peer.actor),
+        guard handover.isWaiting || membership.members.count <= WriteHandover.followedMembers, let member = member(peer.actor),
             !member.attributes.isEphemeral
         else { return }
         handover.agrees(peer, with: ledger, tellsPosition: member.tellsPosition, now: now)

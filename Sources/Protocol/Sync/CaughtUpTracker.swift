@@ -33,7 +33,7 @@ struct CaughtUpTracker: Sendable {
     private(set) var revision = 0
     /// What the most recent servers said at the start of their sessions.
     private var standings: [LevelPeer] = []
-    /// The peers that have not answered a session, and have sent nothing since.
+    /// The peers that have not answered a session, and have not answered one since.
     private(set) var unreachable: [(peer: ActorID, since: Instant)] = []
     /// The peers that have reported more versions, furthest ahead first.
     private var leads: [Lead] = []
@@ -80,6 +80,9 @@ struct CaughtUpTracker: Sendable {
     }
 
     func isLevel(with peer: ActorID) -> Bool { peers.contains { $0.actor == peer } }
+
+    /// The peer had not caught up itself when it was last asked.
+    func isWaiting(_ peer: ActorID) -> Bool { peers.contains { $0.actor == peer && $0.standing == .synced } }
 
     mutating func noteSilence(of peer: ActorID, now: Instant) {
         guard !isComplete, !unreachable.contains(where: { $0.peer == peer }) else { return }

@@ -37,7 +37,10 @@ extension Sync {
     func unverifiedPeers(among members: MemberTable) -> [MemberRecord] {
         guard isVerifying else { return [] }
         let address = members.member(actor)?.address
-        return members.filter { $0.address != address && isAvailable($0.actor) && !caughtUp.isLevel(with: $0.actor) }
+        return members.filter { peer in
+            guard peer.address != address, isAvailable(peer.actor) else { return false }
+            return !caughtUp.isLevel(with: peer.actor) || standing == .unsynced && caughtUp.isWaiting(peer.actor)
+        }
     }
 
     /// The start of a server's first response.

@@ -265,9 +265,10 @@ public struct Sync {
     }
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
+        // A removed peer answers probes, but no session.
+        if caughtUp.isComplete { caughtUp.heard(from: peer) }
         // A new peer's greeting or ping may have waited for this node to restart, while that peer caught up elsewhere. Only a session
         // shows whether it is still empty. A node that is new itself waits for more peers instead.
-        caughtUp.heard(from: peer)
         if !caughtUp.isComplete, digest == .zero, !caughtUp.awaitsBootstrap, peerDigests.coversVersions {
             return visit(peer, now: now, into: &outputs)
         }

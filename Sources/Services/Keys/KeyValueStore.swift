@@ -94,7 +94,9 @@ package final class KeyValueStore: Sendable {
             if case .failed(let error) = outcome { answer(error) } else { answer(nil) }
         }
         let sql = node.sql(for: writer.map { .unrestricted(name: $0) } ?? .anonymous)
-        _ = sql.writing(.keys).transact(statements, key: nil, timeout: Self.timeout) { result in
+        // What a recursive delete removes depends on the rows that the host has, so it waits like any other transaction.
+        let kind: WriteKind = if case .delete(.prefix) = write { .application } else { .keys }
+        _ = sql.writing(kind).transact(statements, key: nil, timeout: Self.timeout) { result in
             if case .failure(let error) = result { return pending.finish(.failed(KeyValueError("\(error)"))) }
             pending.noteCommit()
             // If the mirror is loading the table, reads wait for that by themselves.
@@ -109,7 +111,7 @@ package final class KeyValueStore: Sendable {
     /// Returns when reads at this agent see the transaction. The caller is already authorized, so only its name is passed on.
     func transact(_ statements: [Statement]) async throws(StoreError) -> TransactionOutcome {
         let sql = node.sql(for: ServiceCaller.writer.map { .unrestricted(name: $0) } ?? .anonymous)
-        let outcome = try await sql.writing(.keys).transact(statements, timeout: Self.timeout)
+        let outcome = try await sql.transact(statements, timeout: Self.timeout)
         // After a timeout the next read has to wait instead.
         if await !waitForMirror() { catchUpBeforeNextRead() }
         return outcome

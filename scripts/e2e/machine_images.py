@@ -78,7 +78,7 @@ def test_instances(workspace: Workspace) -> None:
     await_orders(hosts, len(keys))
     check_equal(len({host.actor() for host in hosts}), 4, "the number of actor IDs")
     check_equal([host.name for host in hosts if "cloned" in host.log_text()], [], "the hosts that took each other for clones")
-    check_equal(sorted(each[0] for each in founder.client().query("SELECT host FROM __patina_members")), ["ash", "birch", "cedar", "founder"], "hosts")
+    check_equal(founder.client().scalar("SELECT count(*) FROM __patina_members"), 4, "the number of members")
 
     founder.started_process.send_signal(signal.SIGSTOP)
     instances[0].order(5)

@@ -37,7 +37,7 @@ package final class AvailabilityController: Controller {
         let (own, wall, limits) = (database.actor, settings.store.wallClock() / 1_000_000, settings.availability)
         (self.table, startedAt, deferredVersions) = (table, now, environment.deferredVersions)
         told = (HostView(), nil, database.memory?.mark, nil, false)
-        let rows = (database.memory?.members ?? []).filter { $0.row.record.actor != database.former?.actor }.map {
+        let rows = (database.memory?.members ?? []).map {
             stored -> (row: MemberChanges.Row, since: Instant) in
             var row = stored.row
             if known.hosts[row.record.actor]?.isEphemeral == true { row.attributes = row.attributes.markedEphemeral() }

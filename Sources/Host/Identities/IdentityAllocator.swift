@@ -143,13 +143,9 @@ package final class IdentityAllocator: Sendable {
     ) {
         var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, salt: salt), lineage: lineage)
         var lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
-        let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
-        let hasLineage = savedLineage == "\(Self.lineagePrefix)\(lineage)"
-        if isFounder, isNewActor, hasLineage, let former, lines.first == Self.header(former)[...] {
-            lines.removeAll { $0.hasPrefix(Self.versionsPrefix) }
-        } else if lines.first != Self.header(node)[...] {
-            lines = []
-        }
+        // Of all instances of an image, only the founder does this.
+        let inherits = isFounder && isNewActor && former.map { lines.first == Self.header($0)[...] } == true
+        if inherits { lines.removeAll { $0.hasPrefix(Self.versionsPrefix) } } else if lines.first != Self.header(node)[...] { lines = [] }
         state.former = former
         if lines.count >= 2 {
             state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
@@ -159,7 +155,8 @@ package final class IdentityAllocator: Sendable {
                 state.counters[String(fields[0])] = Counter(next: next, reserved: next)
             }
         }
-        isOutdated = lines.isEmpty ? lineage != 0 && !isNewActor : !hasLineage
+        let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
+        isOutdated = savedLineage != "\(Self.lineagePrefix)\(lineage)" && !(isNewActor && lines.isEmpty) && !inherits
         state.hasFounded = lines.contains(Self.founderLine[...])
         state.ranges.isFounder = isFounder || state.hasFounded
         let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []

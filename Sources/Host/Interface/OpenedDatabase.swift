@@ -42,19 +42,17 @@ extension Store {
     /// the same actor ID. Unless it is a member's already, its next opening gives it a new one, and keeps its rows.
     ///
     /// A founder is the only instance that keeps the old ID's last versions.
-    ///
-    /// - Returns: whether the store must be closed and opened again.
-    package func leaveImage(_ exit: ImageExit) throws(StoreError) -> Bool {
+    package func leaveImage(_ exit: ImageExit) throws(StoreError) {
         let database = try OpenedDatabase(self)
-        guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else {
-            return false
-        }
+        guard generation > 1, database.memory?.mark ?? .never == .never, database.members.allSatisfy({ $0.actor == actor }) else { return }
         // Instances may have used the same numbers since the copy, so those versions are reissued. If the files do not show when they were
         // copied, the last run that wrote stands for that time.
         let lastRun = ledger[actor]?.complete.ranges.last
         let copiedAt = life.homes.count > 1 ? life.homeFloor : (lastRun?.lowerBound ?? 1) - 1
+        // Otherwise the old ID would stay a member that has failed.
+        _ = perform(.saveMembers([]))
+        try show(MemberChanges(forgotten: [actor]))
         try giveUpIdentity(above: exit == .founding ? lastRun?.upperBound ?? 0 : copiedAt)
-        return true
     }
 }
 

@@ -371,7 +371,7 @@ public final class NodeRuntime: Sendable {
         let quiet = min(timeout, ShutdownTimeout.quietHandover)
         if await driver.handedOver.wait(atMost: quiet) == nil, quiet < timeout {
             let seconds = (timeout - quiet).components.seconds
-            logger.notice("shutdown: waiting up to \(seconds) s for this node's data to reach a peer")
+            logger.notice("shutdown: waiting up to \(seconds) s for this node's writes to reach a peer")
         }
         _ = await driver.handedOver.wait(atMost: timeout - quiet + ShutdownTimeout.question)
     }

@@ -119,7 +119,7 @@ final class WriterThread: Sendable {
                         quiet.feed = nil
                         let old = try Store(location, options: quiet, guardWork: guardWork)
                         defer { old.close() }
-                        _ = try old.leaveImage(imageExit)
+                        try old.leaveImage(imageExit)
                     }
                     store = try Store(location, options: options, guardWork: guardWork)
                     do throws(StoreError) {

@@ -31,7 +31,7 @@ struct HostCloning {
         try Store(location, options: options).close()
         let store = try Store(location, options: options)
         defer { store.close() }
-        if host.settings.machine.mutant != .imageIdentityKept { _ = try store.leaveImage(host.isFirst ? .founding : .joining) }
+        if host.settings.machine.mutant != .imageIdentityKept { try store.leaveImage(host.isFirst ? .founding : .joining) }
     }
 
     /// Adopts the actor ID of the host's database, which may have changed with the disk.

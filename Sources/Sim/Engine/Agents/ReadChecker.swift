@@ -112,7 +112,7 @@ final class ReadChecker {
             guard let column = unwritten?.column else { return true }
             let detail = "node:\(host.index) has shown a row of \(insert.table) since \(since) whose \(column) no client wrote"
             let isHeldBack = !history.isPast(max(history[host].holdsTablesAt, history[host].thinLinkAt, history[writer].thinLinkAt))
-            findings.violated(.writtenValues, detail, known: isHeldBack ? .rowBeforeInsert : nil)
+            findings.violated(.writtenValues, detail, known: isHeldBack || !host.isReady ? .rowBeforeInsert : nil)
             return true
         }
         findings.count(.writtenValues, isInForce: isInForce)

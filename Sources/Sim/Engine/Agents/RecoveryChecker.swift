@@ -14,8 +14,8 @@ final class RecoveryChecker {
     private let findings: AgentFindings
     private let scenario: Scenario
     private let lasting: [LastingProblem]
-    /// Every actor that has run, with its machine.
-    private var actors: [(id: ActorID, host: SimulatedHost)] = []
+    /// Every actor that has run, with its machine and its name.
+    private var actors: [(id: ActorID, host: SimulatedHost, name: String)] = []
     /// For each host, whether it has accepted any request of a kind since its deadline. Never iterated.
     private var answers: [[Request: Bool]]
 
@@ -33,8 +33,8 @@ final class RecoveryChecker {
 
     private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
         if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
-        // The fault `remove` names only a machine's last actor, so an earlier one stays down.
-        let awaited = actors.filter { isGone($0.host) && !($0.host.isRemoved && $0.id == $0.host.identity) }
+        // The fault `remove` names only a machine's last actor, so an earlier one stays down. So does one whose machine has another name now.
+        let awaited = actors.filter { (isGone($0.host) || $0.name != $0.host.name) && !($0.host.isRemoved && $0.id == $0.host.identity) }
         switch (problem.kind, problem.subject) {
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
         case (.other, "postponed purge"): return !awaited.isEmpty
@@ -49,7 +49,7 @@ final class RecoveryChecker {
         return (lost + [findings.history.endangered]).contains { host.ledger?.hasApplied($0) == false }
     }
 
-    func started(_ host: SimulatedHost) { if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host)) } }
+    func started(_ host: SimulatedHost) { if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host, host.name)) } }
 
     func sent(_ request: Request, to host: SimulatedHost) {
         if isDue(host), answers[host.index][request] == nil { answers[host.index][request] = false }

@@ -101,6 +101,8 @@ final class ServiceChecker {
             let fault = KnownFault(behind: check, at: observer, about: host, history) { differ("id || status") }
             let pair = [observer.index, host.index]
             if let fault { marks[pair] = (fault, now) }
+            // The peers doubt a host until it has worked off its backlog.
+            if fault == .catalogBehindBacklog { marks[[host.index, observer.index]] = (.catalogBehindBacklog, now + FaultHistory.bound) }
             return findings.violated(check, detail, known: marks[pair].flatMap { now - $0.at <= FaultHistory.catchUpTime ? $0.fault : nil })
         }
         guard allowed.insert(check).inserted else { return }

@@ -161,7 +161,7 @@ import Testing
         let cluster = try Cluster()
         let token = NamedToken.make(Rights(name: "web")).token
         #expect(cluster.registry.rejection(of: token) == .invalid)
-        cluster.registry.isIncomplete.store(true, ordering: .relaxed)
+        cluster.registry.gate.take(.incomplete)
         #expect(cluster.accepts(token) == [false] && cluster.registry.rejection(of: token) == .unknownYet)
         #expect(cluster.registry.rejection(of: "web.short") == .invalid)
     }

@@ -68,7 +68,7 @@ import Testing
         let responder = try responder()
         for isCurrent in [true, false, true] {
             var availability = HostView()
-            availability.mayAnswerEmpty = isCurrent
+            availability.phase = isCurrent ? .current : .outOfDate
             catalogue.availability.publish(availability)
             let names = ["web.service", "tag.web.service", "new.service", "new.node"]
             let codes = try names.map { try ask(responder, MessageTests.query("\($0).consul", .a))[3] & 0x0F }

@@ -27,19 +27,18 @@ import Testing
         }
     }
 
-    @Test("evidence: an empty peer, or a copy of one that had not caught up, shows nothing while a permanent host is missing")
+    @Test("evidence: an empty peer shows nothing while a permanent host is missing")
     func emptyPeer() {
-        for standing in [SyncStanding.unsynced, .copied] {
-            #expect(!evidence(standing).suffices && evidence(standing).awaitsWitness)
-            let rest = evidence(standing, isBirchGone: true)
-            #expect(rest.suffices && !rest.awaitsWitness && !rest.isWitnessed)
-        }
+        #expect(!evidence(.unsynced).suffices && evidence(.unsynced).awaitsWitness)
+        let rest = evidence(.unsynced, isBirchGone: true)
+        #expect(rest.suffices && !rest.awaitsWitness && !rest.isWitnessed)
     }
 
-    @Test("evidence: an ephemeral peer is enough for serving and writing, but is no witness")
-    func ephemeralPeer() {
-        let result = evidence(.current, isPermanent: false)
-        #expect(result.suffices && result.awaitsWitness && result.standing(in: .current) == .serving)
+    @Test("evidence: an ephemeral peer, or a copy of a host without a witness, is enough for serving and writing, but is no witness")
+    func noWitness() {
+        for result in [evidence(.current, isPermanent: false), evidence(.copied)] {
+            #expect(result.suffices && result.awaitsWitness && result.standing(in: .current) == .serving)
+        }
     }
 
     @Test("evidence: empty hosts sync by meeting, but a copy of a host that had not caught up cannot vouch for it")

@@ -77,7 +77,7 @@ import Testing
         func count(_ name: String) -> Int? { catalogue.instances(of: catalogue.service(name), upTo: .warning) { _ in true }?.count }
         #expect(["web", "db", "none"].map(count) == [2, 1, 0])
         var availability = HostView()
-        availability.mayAnswerEmpty = false
+        availability.phase = .outOfDate
         catalogue.availability.publish(availability)
         #expect(["web", "db", "none"].map(count) == [2, nil, nil])
     }

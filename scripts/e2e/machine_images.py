@@ -114,7 +114,7 @@ def test_rows_of_the_image(workspace: Workspace) -> None:
 
 
 def test_keys_from_before_the_cluster(workspace: Workspace) -> None:
-    """The founder continues with its serial keys. A host that joins with the same keys reports that their rows have merged."""
+    """The founder repeats none of its serial keys. A host that joins with the same keys reports that their rows have merged."""
     founder, ash = hosts = [PackagedAgent(workspace, name) for name in ("founder", "ash")]
     for host in hosts:
         host.edit(f'schema_paths = ["{host.directory}/schema"]', 'schema = "shared"')
@@ -123,9 +123,25 @@ def test_keys_from_before_the_cluster(workspace: Workspace) -> None:
         wait_until(lambda host=host: host.client().query("SELECT 1 FROM __patina_cluster WHERE kind = 'identity_ranges'"), 20, "a claim")
         host.terminate()
     founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
-    execute(founder.serve().pg_port, "CREATE TABLE later (id serial PRIMARY KEY)")
-    check_equal(execute(founder.pg_port, "INSERT INTO later DEFAULT VALUES RETURNING id"), [["1"]], "the first key of a new table")
-    check_equal((2 < founder.order(1)[0] < 100, "both claimed" in founder.log_text()), (True, False), "the founder's next key, and log")
+    check_equal((founder.serve().order(1)[0] > 2, "both claimed" in founder.log_text()), (True, False), "the founder's next key, and log")
     ash.init("join", "--address", f"127.0.0.1:{ash.gossip_port}", token=founder.cli("join-token", "create").stdout)
     ash.start()
     wait_until(lambda: "both claimed" in ash.log_text(), TIMEOUT, "ash reports the overlap")
+
+
+def test_founder_from_a_copy(workspace: Workspace) -> None:
+    """The founder is a copy of a host that goes on inserting, and joins later. Their keys differ."""
+    original = PackagedAgent(workspace, "original")
+    original.edit(f'schema_paths = ["{original.directory}/schema"]', 'schema = "shared"')
+    execute(original.serve().pg_port, "CREATE TABLE orders (id serial PRIMARY KEY, who text)")
+    keys = original.order(2)
+    wait_until(lambda: original.client().query("SELECT 1 FROM __patina_cluster WHERE kind = 'identity_ranges'"), 20, "a claim")
+    original.terminate()
+    founder = PackagedAgent(workspace, "founder", original)
+    founder.edit(f'schema_paths = ["{founder.directory}/schema"]', 'schema = "shared"')
+    founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    keys += founder.serve().order(5) + original.serve().order(5)
+    check_equal(len(set(keys)), 12, "the number of different keys")
+    original.terminate()
+    original.init("join", "--address", f"127.0.0.1:{original.gossip_port}", token=founder.cli("join-token", "create").stdout)
+    await_orders([founder, original.serve()], 12)

@@ -35,7 +35,7 @@ enum IdentityService {
         let saved = Files.exists(path) ? String(decoding: try Files.read(path, limit: fileByteLimit), as: UTF8.self) : nil
         return IdentityAllocator(
             node: actor, isFounder: configuration.gossip.bootstrap.isEmpty, lineage: past.lineage, isNewActor: past.isNewActor,
-            former: past.formerActor, salt: .random(in: 0 ... .max), saved: saved,
+            salt: .random(in: 0 ... .max), saved: saved,
             save: { try Files.replace(path, with: Array($0.utf8), mode: 0o600) }, rangesChanged: rangesChanged)
     }
 }

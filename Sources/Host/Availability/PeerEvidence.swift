@@ -2,8 +2,8 @@ import PatinaProtocol
 
 /// Decides what the peers that a host is level with show about its cluster. It is a pure state machine.
 ///
-/// A peer that has never synced knows only what it was given, possibly by this very host. Without a witness, the host has therefore caught
-/// up only once it has met all permanent hosts of its previous run, or they are gone. Hosts that all start empty sync by meeting.
+/// A peer that has never synced knows only what it was given, possibly by this very host. Beside such peers, the host has therefore
+/// caught up only once it has met all permanent hosts of its previous run, or they are gone. Hosts that all start empty sync by meeting.
 struct PeerEvidence {
     /// The database had synced before this start.
     private let hadSynced: Bool
@@ -11,7 +11,6 @@ struct PeerEvidence {
     private var awaited: Set<ActorID>
     /// The most recent level peers that are witnesses.
     private var witnesses: [ActorID] = []
-    private var hasWitness = false
     private var hasPermanentWitness = false
     /// The highest standing among the level peers.
     private var best = SyncStanding.unsynced
@@ -29,7 +28,6 @@ struct PeerEvidence {
             if (peer.standing ?? .current).rawValue > best.rawValue { best = peer.standing ?? .current }
         }
         witnesses = peers.filter(\.isWitness).map(\.actor)
-        hasWitness = hasWitness || !witnesses.isEmpty
         hasCurrentPeer = hasCurrentPeer || peers.contains { $0.standing == .current }
     }
 
@@ -59,7 +57,7 @@ struct PeerEvidence {
     private(set) var hasCurrentPeer = false
 
     /// A copy of a host that does not serve yet must not serve either.
-    var suffices: Bool { isSampled && (hadSynced ? hasWitness || awaited.isEmpty : best != .synced) }
+    var suffices: Bool { isSampled && (hadSynced ? best != .unsynced || awaited.isEmpty : best != .synced) }
 
     /// All that the host knows comes from peers that had not caught up themselves.
     private var isCopy: Bool { !hadSynced && [.copied, .synced, .serving].contains(best) }

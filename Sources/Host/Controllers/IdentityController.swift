@@ -184,10 +184,9 @@ package final class IdentityController: Controller {
         // The rows that this host wrote before it joined have keys from the ranges of its former ID.
         let (own, former) = (context.node.configuration.actor, past.formerActor)
         let earlier = published.filter { $0.node == former }
-        for other in published where other.node != own && !other.isInherited(by: ownRanges, from: former) {
+        for other in published where other.node != own {
             let isOwn = ownRanges.contains(where: other.overlaps)
-            guard isOwn || earlier.contains(where: other.overlaps) && context.node.member(other.node)?.attributes.former?.actor != former
-            else { continue }
+            guard isOwn || other.node != former && earlier.contains(where: other.overlaps) else { continue }
             let wasSettled =
                 isFirst && (!isOwn || published.contains { $0.isRetired && $0.width == other.width && $0.span.overlaps(other.span) })
             guard knownOverlaps.insert([other.node: other.name]).inserted, !wasSettled else { continue }

@@ -71,7 +71,6 @@ package final class IdentityAllocator: Sendable {
     private struct State {
         var ranges: IdentityRanges
         var lineage: UInt64
-        var former: ActorID?
         /// The node has stopped waiting for its peers, and has neither caught up nor retired its ranges since.
         var isUnverified = false
         var hasRetired = false
@@ -131,22 +130,17 @@ package final class IdentityAllocator: Sendable {
     ///   - isFounder: whether the node has no bootstrap addresses.
     ///   - lineage: changes when the database is restored or copied.
     ///   - isNewActor: the node's ID has no past, so `lineage` says nothing about it.
-    ///   - former: the ID that the database had before. A founder continues with the ranges and counters that it had under that ID.
     ///   - salt: differs between two starts from the same files.
     ///   - saved: the text that `save` was last given. It is ignored if it belongs to another node.
     ///   - save: stores a text durably before it returns.
     ///   - rangesChanged: called after `ownRanges` changed. It must not call the allocator.
     package init(
-        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, isNewActor: Bool = false, former: ActorID? = nil, salt: UInt64 = 0,
-        saved: String? = nil,
+        node: ActorID, isFounder: Bool, lineage: UInt64 = 0, isNewActor: Bool = false, salt: UInt64 = 0, saved: String? = nil,
         save: @escaping @Sendable (String) throws -> Void = { _ in }, rangesChanged: @escaping @Sendable () -> Void = {}
     ) {
         var state = State(ranges: IdentityRanges(node: node, isFounder: isFounder, salt: salt), lineage: lineage)
         var lines = (saved ?? "").split(separator: "\n", omittingEmptySubsequences: false)
-        // Of all instances of an image, only the founder does this.
-        let inherits = isFounder && isNewActor && former.map { lines.first == Self.header($0)[...] } == true
-        if inherits { lines.removeAll { $0.hasPrefix(Self.versionsPrefix) } } else if lines.first != Self.header(node)[...] { lines = [] }
-        state.former = former
+        if lines.first != Self.header(node)[...] { lines = [] }
         if lines.count >= 2 {
             state.ranges.own = IdentityRange.decode(String(lines[1]), node: node)
             state.savedRanges = state.ranges.own
@@ -156,7 +150,7 @@ package final class IdentityAllocator: Sendable {
             }
         }
         let savedLineage = lines.first { $0.hasPrefix(Self.lineagePrefix) } ?? "\(Self.lineagePrefix)0"
-        isOutdated = savedLineage != "\(Self.lineagePrefix)\(lineage)" && !(isNewActor && lines.isEmpty) && !inherits
+        isOutdated = savedLineage != "\(Self.lineagePrefix)\(lineage)" && !(isNewActor && lines.isEmpty)
         state.hasFounded = lines.contains(Self.founderLine[...])
         state.ranges.isFounder = isFounder || state.hasFounded
         let numbers = lines.first { $0.hasPrefix(Self.versionsPrefix) }?.split(separator: " ").compactMap { UInt64($0) } ?? []
@@ -177,7 +171,7 @@ package final class IdentityAllocator: Sendable {
     package func update(published: [IdentityRange]) {
         let changed = state.withLock { state in
             let (node, before) = (state.ranges.node, state.ranges.own)
-            state.ranges.foreign = published.filter { $0.node != node && !$0.isInherited(by: before, from: state.former) }
+            state.ranges.foreign = published.filter { $0.node != node }
             state.ranges.adopt(published, usable: !state.hasReadRecords)
             state.hasReadRecords = true
             state.ranges.retireOverlapping()

@@ -49,9 +49,6 @@ package struct IdentityRange: Hashable, Sendable {
     var size: Int64 { span.upperBound - span.lowerBound }
     var isWholeBlock: Bool { size == width.blockSize }
 
-    /// Whether a node with these ranges has taken this one over from its former actor ID.
-    func isInherited(by own: [IdentityRange], from former: ActorID?) -> Bool { node == former && own.contains { $0.name == name } }
-
     /// The stored form of one node's ranges, such as `32:0 64:4711:retired 32:700:retired:4096+1024`.
     ///
     /// A part of a block has its offset and size in a fourth field, and a fifth if it is retired. Earlier releases read only three fields,

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaStore
 import Testing
@@ -81,14 +82,16 @@ import Testing
     @Test("writer queue: delayed transactions are bounded, can be cancelled, block nothing, and run in order afterwards")
     func delayed() {
         var queue = WriterQueue(bounds: bounds { $0.local = 3 })
-        queue.delayLocal(true)
+        var starting = HostView()
+        starting.wait = .allWrites
+        _ = queue.setGate(.init(starting))
         let local = fill(&queue, .local, 3)
         let isAccepted = queue.append(WriterJob(id: .next(), timeout: nil, work: .alone { _ in }) { _ in }, to: .local)
         #expect(!isAccepted && queue.isEmpty && !queue.hasWrites)
         let others = fill(&queue, .control, 1) + fill(&queue, .operation, 1)
         let (meanwhile, cancelled) = (drain(&queue), queue.removeLocal(local[1]))
         #expect(meanwhile == others && cancelled?.id == local[1])
-        queue.delayLocal(false)
+        _ = queue.setGate(.init())
         let later = fill(&queue, .local, 1)
         let order = drain(&queue)
         #expect(order == [local[0], local[2]] + later)

@@ -49,7 +49,9 @@ final class RecoveryChecker {
         return (lost + [findings.history.endangered]).contains { host.ledger?.hasApplied($0) == false }
     }
 
-    func started(_ host: SimulatedHost) { if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host, host.name)) } }
+    func started(_ host: SimulatedHost) {
+        if !actors.contains(where: { $0.id == host.identity }) { actors.append((host.identity, host, host.name)) }
+    }
 
     func sent(_ request: Request, to host: SimulatedHost) {
         if isDue(host), answers[host.index][request] == nil { answers[host.index][request] = false }

@@ -30,7 +30,7 @@ final class AgentProcess {
         schemaReader = SchemaSummaryReader(isEnabled: settings.store.sharedSchema.isEnabled)
         let past = database.past
         identities = IdentityAllocator(
-            node: database.actor, isFounder: isFounder, lineage: past.lineage, isNewActor: past.isNewActor, former: past.formerActor,
+            node: database.actor, isFounder: isFounder, lineage: past.lineage, isNewActor: past.isNewActor,
             salt: salt,
             saved: file.text, save: { file.text = $0 })
         identities.noteStart(past)

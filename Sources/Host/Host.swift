@@ -31,6 +31,12 @@ package final class Host {
 
     package func nextOutput() -> HostOutput? { outputs.popFirst() }
 
+    /// For `NodeCommand.handOver`.
+    package var hasUnlistedHosts: Bool {
+        let removals = records.filter { $0.kind == .removal }.compactMap { HostRemoval($0) }
+        return controllers?.knownHosts.hasPermanentHost(besides: node.members, removals: removals) ?? false
+    }
+
     // MARK: Inputs
 
     /// The first input after the initial `take` is `Event.started`.

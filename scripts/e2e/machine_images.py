@@ -145,3 +145,20 @@ def test_founder_from_a_copy(workspace: Workspace) -> None:
     original.terminate()
     original.init("join", "--address", f"127.0.0.1:{original.gossip_port}", token=founder.cli("join-token", "create").stdout)
     await_orders([founder, original.serve()], 12)
+
+
+def test_image_with_a_backup(workspace: Workspace) -> None:
+    """An image into which a backup was restored gives its instances new actor IDs too."""
+    founder, image, backup = PackagedAgent(workspace, "founder"), PackagedAgent(workspace, "image"), workspace.directory / "backup.db"
+    founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    token = founder.serve().cli("join-token", "create").stdout
+    founder.cli("backup", backup)
+    image.serve().terminate()
+    image.cli("restore", backup)
+    actors = {founder.actor(), image.start().actor()}
+    image.terminate()
+    for name in ("ash", "birch"):
+        host = PackagedAgent(workspace, name, image)
+        host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", token=token)
+        actors.add(host.serve().actor())
+    check_equal(len(actors), 4, "the number of actor IDs")

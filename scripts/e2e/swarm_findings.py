@@ -12,9 +12,7 @@ from support import check, check_equal, cores, cpu_bound, nightly, run, time_lim
 
 KNOWN_FAULTS = {
     "catalog-withheld": 50, "catalog-behind-backlog": 60, "start-loop-renews-doubt": 61, "indirect-host-unknown": 47,
-    "unreachable-peer-awaited": 117, "row-before-insert": 52, "write-after-rollback": 88, "keys-after-rollback": 712,
-    "handover-to-leaving-host": 158, "removed-host-writes": 190, "isolation-noticed-late": 102, "ready-by-old-digest": 326,
-    "audit-blocked": 170, "isolation-outlasts-loss": 307,
+    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 307,
 }
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {

@@ -147,11 +147,16 @@ def test_removed_host(workspace: Workspace) -> None:
     for host in (cedar, birch):
         host.terminate()
     ash.cli("cluster", "remove", "cedar", "--force", "--wait", "0", expect=None)
+    consul = cedar.add_listener("api.consul", "addr")
     cedar.start()
     wait_until(lambda: "was removed" in cedar.client().request("GET", "/v1/ready").text, TIMEOUT, "cedar learns of its removal")
     ash.terminate()
-    answer = cedar.client().request("POST", "/v1/transactions", '["DELETE FROM notes"]')
-    check(answer.status != 200 and "was removed" in answer.text, answer.text)
+    for answer in (
+        cedar.client().request("POST", "/v1/transactions", '["DELETE FROM notes"]'),
+        Client(consul).request("PUT", "/v1/catalog/register", '{"Node": "mail", "Address": "192.0.2.1"}'),
+        Client(consul).request("POST", "/v1/query", '{"Name": "web", "Service": {"Service": "web"}}'),
+    ):
+        check(answer.status != 200 and "was removed" in answer.text, answer.text)
     check_equal(cedar.client().scalar("SELECT count(*) FROM notes"), 1, "the rows that cedar still serves")
     birch.start().client(timeout=15).execute("INSERT INTO notes VALUES (2)")
     check_equal(birch.client().request("GET", "/v1/ready").status, 503, "birch's readiness once it has given up waiting")

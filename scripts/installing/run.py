@@ -22,6 +22,7 @@ import contents  # noqa: E402
 import debians  # noqa: E402
 import dependencies  # noqa: E402
 import hosts  # noqa: E402
+import instances  # noqa: E402
 import roots  # noqa: E402
 from earlier import upgrade  # noqa: E402
 from harness import Failure  # noqa: E402
@@ -59,7 +60,7 @@ def main() -> int:
     def is_wanted(name: str) -> bool:
         return not arguments.names or any(part in name for part in arguments.names)
 
-    stories = (debians.one_host, debians.beside_others, debians.three_hosts)
+    stories = (debians.one_host, debians.beside_others, debians.three_hosts, instances.one_image)
     on_hosts = [(number, story) for number in range(debian_release(), 14) for story in stories]
     on_hosts = [(number, story) for number, story in on_hosts if is_wanted(f"debian{number}.{story.__name__}")]
     previous = pathlib.Path(arguments.previous)

@@ -60,6 +60,7 @@ extension ServiceRegistry {
     /// The stamps of a request, for the host's row and for its services and checks. Those of a member belong to its agent, and get none:
     /// a stamp would undo the agent's concurrent writes, such as a failed check or a deregistration.
     private func stamps(on node: String) async throws(RegistryError) -> (host: UInt64, others: UInt64?) {
+        if let refusal = backend.availability.current.writeRefusal { throw RegistryError("\(refusal)", .failed) }
         let stamp = RowStamp.stamp(milliseconds: backend.wall, tieBreaker: backend.seed())
         let hasAgent = try await isMember(node) || node === rows.host
         return (stamp, hasAgent ? nil : stamp)

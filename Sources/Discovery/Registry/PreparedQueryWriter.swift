@@ -73,6 +73,7 @@ package struct PreparedQueryWriter: Sendable {
 extension ServiceRegistry {
     /// Returns when the catalog shows the change, so that the client can use the query at once.
     fileprivate func writeQueries(_ statements: [Statement]) async throws(StoreError) {
+        if let refusal = backend.availability.current.writeRefusal { throw refusal }
         _ = try await backend.transact(statements)
         await feed?.refresh()
     }

@@ -103,8 +103,8 @@ struct ReadinessTracker: Sendable {
     /// The names in the bootstrap list have resolved to this node alone.
     mutating func foundToBeFirst() { isFirst = true }
 
-    /// All other members were removed, so there is no peer to wait for.
-    mutating func foundToBeLast() { (isFirst, hasContacts, expectsContacts) = (true, false, false) }
+    /// All other members were removed or have left, so the node has no peer to call.
+    mutating func foundToBeLast(hasStoppedPeers: Bool) { (isFirst, hasContacts, expectsContacts) = (true, hasStoppedPeers, false) }
 
     /// The protocol has stored everything that the peers had.
     mutating func caughtUp(now: Instant) { (hasMetPeers, isCurrent, dueSince) = (true, true, now) }

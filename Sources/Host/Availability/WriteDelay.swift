@@ -16,12 +16,12 @@ package struct WriteDelay: Sendable {
     /// - Parameters:
     ///   - limit: `AvailabilitySettings.writeDelay`.
     ///   - expectsOthers: the bootstrap list names other hosts, or the previous run knew other members.
-    ///   - hadPeers: the database shows that it belongs to a cluster of several hosts.
+    ///   - hadPeers: the database shows other hosts, which may call this one.
     init(limit: Duration, mark: SyncMark, expectsOthers: Bool, hadPeers: Bool, now: Instant) {
         // A host without anyone to call has to wait until it is called.
         aloneDeadline = now + min(limit, expectsOthers ? Self.aloneTimeout : ReadinessTracker.formerPeersTimeout)
         deadline = now + limit
-        guard limit > .zero, expectsOthers || (mark == .restored && hadPeers) else { return }
+        guard limit > .zero, expectsOthers || hadPeers else { return }
         // A rollback cannot undo a write to a built-in table: the latest write of a key wins, and a host rewrites its own services once it
         // has caught up.
         if case .cluster = mark { wait = .applicationWrites } else { wait = .allWrites }

@@ -51,15 +51,17 @@ package final class AvailabilityController: Controller {
         let states = Dictionary(rows.map { ($0.row.record.actor, $0.row.state) }) { first, _ in first }
         let contacts: [Member.State?] = database.members.filter { $0.actor != own }.map { states[$0.actor] }
         expectsOthers = !contacts.isEmpty || !environment.isFirst
+        // The saved members lack those that had left. The first review finds out whether they were removed.
+        let hasStoppedPeers = contacts.isEmpty && told.mark == .cluster(network) && known.hasPermanentHost(besides: [], removals: [])
         readiness = ReadinessTracker(
-            mark: told.mark, cluster: network, isFirst: environment.isFirst, contacts: contacts, isStrict: limits.isStrict,
+            mark: told.mark, cluster: network, isFirst: environment.isFirst, contacts: hasStoppedPeers ? [.left] : contacts,
+            isStrict: limits.isStrict,
             hasCredentials: environment.hasCredentials, now: now)
         let hadSynced = readiness.mark == .cluster(network)
         let permanent = rows.map(\.row).filter { $0.record.actor != own && !$0.attributes.isEphemeral }
         evidence = PeerEvidence(hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [])
-        delay = WriteDelay(
-            limit: limits.writeDelay, mark: readiness.mark, expectsOthers: expectsOthers,
-            hadPeers: !known.hosts.isEmpty || database.ledger.actors.count > 1, now: now)
+        let hadPeers = hasStoppedPeers || readiness.mark == .restored && (!known.hosts.isEmpty || database.ledger.actors.count > 1)
+        delay = WriteDelay(limit: limits.writeDelay, mark: readiness.mark, expectsOthers: expectsOthers, hadPeers: hadPeers, now: now)
         if settings.mutant == .writesAtOnce || settings.mutant == .rollbackIgnored && hadSynced { delay.shorten(to: .identityValues) }
     }
 
@@ -138,10 +140,11 @@ package final class AvailabilityController: Controller {
                 roster.forgetRemembered { row in (byActor[row.record.actor] ?? []).contains { $0.covers(row.record) } }
             }
         }
-        guard expectsOthers, context.isAlone, isLastHost(after: removals, in: context) else { return }
+        guard !readiness.isStandalone, context.isAlone, isLastHost(after: removals, in: context) else { return }
         expectsOthers = false
-        readiness.foundToBeLast()
-        evidence.awaitNobody()
+        let hasStoppedPeers = context.knownHosts.hasPermanentHost(besides: context.node.members, removals: removals)
+        readiness.foundToBeLast(hasStoppedPeers: hasStoppedPeers)
+        if !hasStoppedPeers { evidence.awaitNobody() }
     }
 
     /// Whether the other hosts are gone on purpose, so that having no peer is neither a problem nor a reason to wait.

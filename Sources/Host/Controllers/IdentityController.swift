@@ -148,7 +148,7 @@ package final class IdentityController: Controller {
         }
         if wasRestored, loss == .recovered { loss = nil }
         let isVerified =
-            given?.isVerified == true || context.view.hasCaughtUp && context.view.wait == .nothing
+            given?.isVerified == true || context.view.hasCaughtUp && !context.view.awaitsWitness && context.view.wait == .nothing
             || context.settings.mutant == .rangesUsedAfterWait
         return Facts(published: decoded.ranges, rivals: rivals, loss: loss, isUsable: isUsable, isVerified: isVerified)
     }

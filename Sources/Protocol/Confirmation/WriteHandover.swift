@@ -36,7 +36,7 @@ extension VersionSets {
 /// Broadcast and sync carry the versions as always. This machine only asks for positions. A version is safe in two cases:
 ///
 /// - A permanent member that is not leaving has shown it since the handover began. If that one stops next, it must hand it over in turn.
-/// - Every other permanent member has shown it at some time, so whichever remains has it. That is how a whole cluster stops.
+/// - Every other permanent host has shown it at some time, so whichever remains has it. That is how a whole cluster stops.
 struct WriteHandover: Sendable {
     /// Long enough for a peer to notice the difference and open a sync session.
     static let stallTimeout = Duration.seconds(3)
@@ -67,6 +67,7 @@ struct WriteHandover: Sendable {
         let versions: VersionSets
         var unconfirmed: VersionSets
         var hasNewAnswer = true
+        let hasUnlistedHosts: Bool
         let deadline: Instant
         var activeUntil: Instant
         var nextQuestion: Instant
@@ -153,10 +154,11 @@ struct WriteHandover: Sendable {
     // MARK: Waiting
 
     /// - Parameter isPushing: some peer gets large writes pushed, so their progress is invisible.
-    mutating func begin(_ versions: VersionSets, timeout: Duration, isPushing: Bool, now: Instant) {
+    mutating func begin(_ versions: VersionSets, timeout: Duration, isPushing: Bool, hasUnlistedHosts: Bool = false, now: Instant) {
         for index in holdings.indices { holdings[index].accepted = VersionSets() }
         wait = Wait(
-            versions: versions, unconfirmed: versions, deadline: now + min(timeout, Self.longestTransfer),
+            versions: versions, unconfirmed: versions, hasUnlistedHosts: hasUnlistedHosts,
+            deadline: now + min(timeout, Self.longestTransfer),
             activeUntil: max(now, backlogUntil, isPushing ? pushingUntil : now), nextQuestion: now)
     }
 
@@ -218,7 +220,7 @@ struct WriteHandover: Sendable {
         for case (let state, let holding?) in known where state != .down {
             for (writer, versions) in holding.accepted { rest.remove(versions, of: writer) }
         }
-        guard !known.isEmpty, known.allSatisfy({ $0.1 != nil }) else { return rest }
+        guard !wait.hasUnlistedHosts, !known.isEmpty, known.allSatisfy({ $0.1 != nil }) else { return rest }
         var lackedBySome = VersionSets()
         for case (_, let holding?) in known {
             for (writer, versions) in rest {

@@ -56,7 +56,9 @@ extension NodeCommand {
         case .reportHealth(let report): write(.reportHealth) { $0.writeBytes(report) }
         case .requestLags: write(.requestLags)
         case .gossipHealth: write(.gossipHealth)
-        case .handOver(let timeout): write(.handOver) { $0.write(timeout) }
+        case .handOver(let timeout, let hasUnlistedHosts):
+            write(.handOver) { $0.write(timeout) }
+            writer.write(UInt8(hasUnlistedHosts ? 1 : 0))
         case .advertiseKeys(let keys): write(.advertiseKeys) { $0.writeBytes(keys.flatMap(\.bytes)) }
         case .askForPosition(let member, let number):
             write(.askForPosition) { $0.write(member) }
@@ -75,7 +77,7 @@ extension NodeCommand {
         case .reportHealth: self = .reportHealth(Array(try reader.readBytes()))
         case .requestLags: self = .requestLags
         case .gossipHealth: self = .gossipHealth
-        case .handOver: self = .handOver(timeout: try reader.readDuration())
+        case .handOver: self = .handOver(timeout: try reader.readDuration(), hasUnlistedHosts: try reader.readByte() != 0)
         case .advertiseKeys: self = .advertiseKeys(PublicKeyID.list(try reader.readBytes()))
         case .askForPosition: self = .askForPosition(of: try reader.readActor(), number: try reader.readVarint())
         case .stand: self = .stand(try reader.readCase("standing"))

@@ -15,11 +15,11 @@ extension Node {
         handover.agrees(peer, with: ledger, tellsPosition: member.tellsPosition, now: now)
     }
 
-    mutating func beginHandover(timeout: Duration, now: Instant, into effects: inout Effects) {
+    mutating func beginHandover(timeout: Duration, hasUnlistedHosts: Bool, now: Instant, into effects: inout Effects) {
         let peers = presentPeers
         let isPushing = !broadcast.usesOffers || peers.contains { !$0.attributes.features.contains(.offers) }
         sync.isLeaving = true
-        handover.begin(ledger.completeVersions, timeout: timeout, isPushing: isPushing, now: now)
+        handover.begin(ledger.completeVersions, timeout: timeout, isPushing: isPushing, hasUnlistedHosts: hasUnlistedHosts, now: now)
         // If the whole cluster is stopping, the last members need to know what the earlier ones had.
         guard peers.count <= WriteHandover.rememberedPeers, sync.standing != .removed else { return }
         for peer in peers where peer.tellsPosition { tellPosition(to: peer.record.actor, number: 0, into: &effects) }

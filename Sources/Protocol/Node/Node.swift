@@ -160,7 +160,8 @@ public struct Node {
         case .command(.move(let address)): move(to: address, now: now)
         case .command(.reportHealth(let bytes)): report(bytes, now: now, into: &effects)
         case .command(.requestLags): askForLags(now: now, into: &effects)
-        case .command(.handOver(let timeout)): beginHandover(timeout: timeout, now: now, into: &effects)
+        case .command(.handOver(let timeout, let hasUnlistedHosts)):
+            beginHandover(timeout: timeout, hasUnlistedHosts: hasUnlistedHosts, now: now, into: &effects)
         case .command(.advertiseKeys(let keys)): advertise(membership.identity.attributes.with(keyIDs: keys), now: now, into: &effects)
         case .command(.askForPosition(let member, let number)): askForPosition(of: member, number: number, into: &effects)
         case .command(.stand(let standing)): sync.take(standing, now: now, into: &syncOutputs)

@@ -12,7 +12,8 @@ package enum NodeCommand: Hashable, Sendable {
     /// Gossips the health reports that are queued. The node schedules this itself, as `Timer.healthGossipDue`.
     case gossipHealth
     /// Begins a graceful stop: waits until a member that stays has all that the node has. The result is `NodeNotification.handedOver`.
-    case handOver(timeout: Duration)
+    /// `hasUnlistedHosts` says that the cluster has permanent hosts that the node does not list, such as one that was stopped long ago.
+    case handOver(timeout: Duration, hasUnlistedHosts: Bool = false)
     /// The node's certificates have new keys. It advertises them under a new generation, unless it does already.
     case advertiseKeys([PublicKeyID])
     /// Asks a member once which versions it has applied. The answer is `NodeNotification.position`.

@@ -6,14 +6,15 @@ extension NodeDriver {
     /// Completes `handedOver` once a permanent member has everything that this node has, or waiting longer would not help.
     func handOver(timeout: Duration) {
         loop.preconditionCurrent()
-        guard running != nil else { return handedOver.complete(()) }
-        send(.handOver(timeout: timeout))
+        guard let host = running?.host else { return handedOver.complete(()) }
+        send(.handOver(timeout: timeout, hasUnlistedHosts: host.hasUnlistedHosts))
     }
 
     func handoverEnded(_ outcome: HandoverOutcome) {
         defer { handedOver.complete(()) }
         // A node that runs on its own has no peer to lose its writes to.
-        guard let actor, expectsOthers || members.count > 1, let warning = outcome.warning else { return }
+        let hasPeers = expectsOthers || members.count > 1 || running?.host.hasUnlistedHosts == true
+        guard let actor, hasPeers, let warning = outcome.warning else { return }
         var metadata = ["actor": "\(actor)", "versions": outcome.listedVersions(of: actor)]
         let others = outcome.unconfirmed.versionCount - (outcome.unconfirmed[actor]?.count ?? 0)
         if others > 0 { metadata["written_by_others"] = "\(others)" }

@@ -109,7 +109,9 @@ extension LeaveAction: SimulatedFault {
             if isFinal { simulation.hosts[node].process?.isStopping = true }
             simulation.hosts[node].services?.stop()
             simulation.agents?.history.leaves(simulation.hosts[node])
-            simulation.deliver(input: .command(.handOver(timeout: handover)), to: simulation.hosts[node])
+            let hasUnlistedHosts = simulation.hosts[node].process?.core.hasUnlistedHosts ?? false
+            simulation.deliver(
+                input: .command(.handOver(timeout: handover, hasUnlistedHosts: hasUnlistedHosts)), to: simulation.hosts[node])
             simulation.agents?.handovers.began(at: simulation.hosts[node])
         }
     }

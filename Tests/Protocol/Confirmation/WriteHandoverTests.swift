@@ -105,7 +105,10 @@ import Testing
         var all = bench
         #expect(bench.at(3)?.unconfirmed == Self.versions(1...5))
         all.answer(Self.versions(1...5), by: 5, isLeaving: true)
+        var beside = all
         #expect(all.at(0)?.reason == .complete)
+        beside.machine.begin(Self.versions(1...5), timeout: .seconds(60), isPushing: false, hasUnlistedHosts: true, now: .zero)
+        #expect(beside.at(3) == HandoverOutcome(reason: .noPeer, unconfirmed: Self.versions(1...5)))
     }
 
     @Test("handover: a member's versions stop counting when it restarts, fails or is removed")

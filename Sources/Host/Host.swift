@@ -32,10 +32,7 @@ package final class Host {
     package func nextOutput() -> HostOutput? { outputs.popFirst() }
 
     /// For `NodeCommand.handOver`.
-    package var hasUnlistedHosts: Bool {
-        let removals = records.filter { $0.kind == .removal }.compactMap { HostRemoval($0) }
-        return controllers?.knownHosts.hasPermanentHost(besides: node.members, removals: removals) ?? false
-    }
+    package var hasUnlistedHosts: Bool { controllers.map { !$0.availability.unlistedHosts(in: $0).isEmpty } ?? false }
 
     // MARK: Inputs
 

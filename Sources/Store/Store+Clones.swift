@@ -32,6 +32,12 @@ extension Store {
         }
     }
 
+    /// Whether a restore gave the database an actor ID that existed before.
+    package func wasRestoredAsItsActor() throws(StoreError) -> Bool {
+        try checkUsable()
+        return try Bookkeeping.readMeta(connection, Bookkeeping.restoredKey) != nil
+    }
+
     /// Records that this database must take a new identity when it is next opened.
     ///
     /// - Parameter floor: the actor's versions above this one were written after the copy.

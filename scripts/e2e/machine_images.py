@@ -148,17 +148,21 @@ def test_founder_from_a_copy(workspace: Workspace) -> None:
 
 
 def test_image_with_a_backup(workspace: Workspace) -> None:
-    """An image into which a backup was restored gives its instances new actor IDs too."""
+    """An image into which a backup was restored gives its instances new actor IDs too, even if it has written."""
     founder, image, backup = PackagedAgent(workspace, "founder"), PackagedAgent(workspace, "image"), workspace.directory / "backup.db"
     founder.init("cluster", f"127.0.0.1:{founder.gossip_port}")
+    for host in (founder, image):
+        (host.directory / "schema/orders.sql").write_text("CREATE TABLE orders (id INTEGER NOT NULL PRIMARY KEY);")
     token = founder.serve().cli("join-token", "create").stdout
     founder.cli("backup", backup)
     image.serve().terminate()
     image.cli("restore", backup)
     actors = {founder.actor(), image.start().actor()}
+    image.client().execute("INSERT INTO orders VALUES (1)")
     image.terminate()
     for name in ("ash", "birch"):
         host = PackagedAgent(workspace, name, image)
         host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", token=token)
         actors.add(host.serve().actor())
     check_equal(len(actors), 4, "the number of actor IDs")
+    await_orders([founder], 1)

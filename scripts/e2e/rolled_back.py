@@ -199,7 +199,7 @@ def test_skipped_numbers_are_no_gap_after_a_restart(workspace: Workspace) -> Non
 
 
 def roll_back_with_its_peer(workspace: Workspace) -> tuple[Server, Server]:
-    """The first host repeats a key, because the only peer that it meets lacks its lost writes too. The second host has them, and is down."""
+    """The first host repeats a key, because the only peer that it meets lacks its lost writes too. The second host has them and is down."""
     first, second = shop(workspace)
     third = Server(workspace, "third", first, shared=True).start()
     wait_until(lambda: third.client().request("GET", "/v1/ready").status == 200, 20, "the third host is ready")

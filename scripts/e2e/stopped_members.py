@@ -1,13 +1,12 @@
 """A permanent member that is stopped counts until it is removed, although the protocol forgets it (docs/guides/availability.md)."""
 
 import concurrent.futures
-import shutil
 import signal
 import threading
 import time
 
 from postgres_frames import execute
-from support import Agent, Workspace, check, check_equal, nightly, wait_until
+from support import Agent, DiskSnapshot, Workspace, check, check_equal, nightly, wait_until
 
 TIMEOUT = 60
 WARNING = "no peer has confirmed"
@@ -34,12 +33,14 @@ class Shop(Agent):
 
     def take_snapshot(self) -> None:
         self.terminate()
-        shutil.copytree(self.directory, f"{self.directory}-snapshot", ignore=shutil.ignore_patterns("*.sock"))
+        self.snapshot = DiskSnapshot(self)
 
     def roll_back(self) -> None:
         self.terminate()
-        shutil.rmtree(self.directory)
-        shutil.copytree(f"{self.directory}-snapshot", self.directory)
+        self.snapshot.roll_back()
+
+    def count_catch_ups(self) -> int:
+        return self.log_text().count("caught up with the cluster")
 
 
 def shops(workspace: Workspace, *names: str, lines: str = "") -> list[Shop]:
@@ -51,6 +52,7 @@ def shops(workspace: Workspace, *names: str, lines: str = "") -> list[Shop]:
         hosts.append(Shop(workspace, name, *hosts).serve())
         hosts[-1].await_orders(1)
     workspace.wait_for_members(hosts)
+    wait_until(hosts[0].count_catch_ups, TIMEOUT, "the founder has synced with its peers")
     return hosts
 
 
@@ -103,7 +105,28 @@ def test_own_copy(workspace: Workspace) -> None:
     birch.await_orders(6)
     birch.kill()
     ash.roll_back()
-    before = ash.serve().log_text().count("caught up with the cluster")
+    before = ash.serve().count_catch_ups()
     Shop(workspace, "cedar", ash).serve().order(1)
-    wait_until(lambda: ash.log_text().count("caught up with the cluster") > before, 90, "ash is level with its copy")
+    wait_until(lambda: ash.count_catch_ups() > before, 90, "ash is level with its copy")
+    check_equal(ash.order(5) & lost, set(), "the repeated keys")
+
+
+@nightly
+def test_forgotten_member(workspace: Workspace) -> None:
+    """The same, if the host that has the lost keys was no longer a member at the time of the snapshot. The status names that host."""
+    ash, birch = shops(workspace, "ash", "birch", lines="forget_after_secs = 1")
+    birch.terminate()
+    wait_until(lambda: ash.client().scalar("SELECT count(*) FROM __patina_members") == 1, 90, "ash forgets birch")
+    time.sleep(UNTIL_SAVED)
+    ash.take_snapshot()
+    ash.serve()
+    wait_until(lambda: "birch was stopped" in " ".join(ash.cli("status", expect=None).stdout.split()), TIMEOUT, "ash names birch", 0.5)
+    birch.serve()
+    lost = ash.order(5)
+    birch.await_orders(6)
+    birch.kill()
+    ash.roll_back()
+    before = ash.count_catch_ups()
+    Shop(workspace, "cedar", ash.start()).serve()
+    wait_until(lambda: ash.count_catch_ups() > before, 90, "ash is level with an empty host")
     check_equal(ash.order(5) & lost, set(), "the repeated keys")

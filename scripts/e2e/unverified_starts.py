@@ -1,12 +1,10 @@
 """What a host may do before it has caught up, and after its removal (docs/guides/availability.md, "What a host may do")."""
 
 import json
-import pathlib
-import shutil
 import signal
 import threading
 
-from support import Agent, Client, InitAgent, Workspace, check, check_equal, nightly, wait_until
+from support import Agent, Client, DiskSnapshot, InitAgent, Workspace, check, check_equal, nightly, wait_until
 
 TIMEOUT = 60
 
@@ -20,14 +18,9 @@ def ready(*hosts: Agent) -> None:
         wait_until(lambda host=host: host.client().request("GET", "/v1/ready").status == 200, TIMEOUT, f"{host.name} is ready")
 
 
-def snapshot(host: Agent) -> pathlib.Path:
+def snapshot(host: Agent) -> DiskSnapshot:
     host.terminate()
-    return pathlib.Path(shutil.copytree(host.directory, f"{host.directory}-snapshot", ignore=shutil.ignore_patterns("*.sock")))
-
-
-def roll_back(host: Agent, files: pathlib.Path) -> None:
-    shutil.rmtree(host.directory)
-    shutil.copytree(files, host.directory)
+    return DiskSnapshot(host)
 
 
 def await_status(host: Agent, text: str) -> None:
@@ -44,7 +37,7 @@ def test_write_after_a_rollback(workspace: Workspace) -> None:
     for number in range(1, 4):
         birch.client().execute(f"UPDATE rows SET number = {number}")
     birch.terminate()
-    roll_back(birch, files)
+    files.roll_back()
     # The peer answers only after the write has arrived.
     ash.started_process.send_signal(signal.SIGSTOP)
     birch.start()
@@ -171,7 +164,7 @@ def test_empty_peer(workspace: Workspace) -> None:
     ash.cli("join-token", "revoke", token)
     for host in (ash, birch, cedar):
         host.terminate()
-    roll_back(ash, files)
+    files.roll_back()
     for path in birch.database.parent.glob("*state.db*"):
         if path.is_file():
             path.unlink()

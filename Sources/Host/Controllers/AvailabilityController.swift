@@ -52,11 +52,10 @@ package final class AvailabilityController: Controller {
         let contacts: [Member.State?] = database.members.filter { $0.actor != own }.map { states[$0.actor] }
         expectsOthers = !contacts.isEmpty || !environment.isFirst
         // The saved members lack those that had left. The first review finds out whether they were removed.
-        let hasStoppedPeers = contacts.isEmpty && told.mark == .cluster(network) && known.hasPermanentHost(besides: [], removals: [])
+        let hasStoppedPeers = contacts.isEmpty && told.mark == .cluster(network) && !known.permanentHosts(besides: [], removals: []).isEmpty
         readiness = ReadinessTracker(
             mark: told.mark, cluster: network, isFirst: environment.isFirst, contacts: hasStoppedPeers ? [.left] : contacts,
-            isStrict: limits.isStrict,
-            hasCredentials: environment.hasCredentials, now: now)
+            isStrict: limits.isStrict, hasCredentials: environment.hasCredentials, now: now)
         let hadSynced = readiness.mark == .cluster(network)
         let permanent = rows.map(\.row).filter { $0.record.actor != own && !$0.attributes.isEphemeral }
         evidence = PeerEvidence(hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [])
@@ -142,9 +141,16 @@ package final class AvailabilityController: Controller {
         }
         guard !readiness.isStandalone, context.isAlone, isLastHost(after: removals, in: context) else { return }
         expectsOthers = false
-        let hasStoppedPeers = context.knownHosts.hasPermanentHost(besides: context.node.members, removals: removals)
+        let hasStoppedPeers = !unlistedHosts(in: context).isEmpty
         readiness.foundToBeLast(hasStoppedPeers: hasStoppedPeers)
         if !hasStoppedPeers { evidence.awaitNobody() }
+    }
+
+    /// The cluster's permanent hosts that the protocol has forgotten. Those that came with another host's backup do not count.
+    func unlistedHosts(in context: any ControllerContext) -> [RememberedHost] {
+        guard readiness.mark == .cluster(context.node.configuration.cluster) else { return [] }
+        let removals = context.records(of: .removal).compactMap { HostRemoval($0) }
+        return context.knownHosts.permanentHosts(besides: context.node.members, removals: removals)
     }
 
     /// Whether the other hosts are gone on purpose, so that having no peer is neither a problem nor a reason to wait.
@@ -257,6 +263,7 @@ package final class AvailabilityController: Controller {
         var new = HostView()
         new.evidence = readiness.isPreparedWithPeers ? evidence.isWitnessed ? .witness : .peers : readiness.isStandalone ? .noPeers : .none
         (new.wait, new.awaitsWitness, new.mayAnswer) = (delay.wait, evidence.awaitsWitness && !readiness.isStandalone, readiness.hasSynced)
+        new.hasUnlistedWitness = new.evidence == .peers && !unlistedHosts(in: context).isEmpty
         new.removal = context.ownRemoval
         new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
 
@@ -345,7 +352,8 @@ package final class AvailabilityController: Controller {
 
     package func symptoms(in context: any ControllerContext) -> [Symptom] {
         let unreachable = context.node.unreachablePeers.filter { context.now - $0.since >= Self.unreachableTime }
-        return (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
+        let stopped = view.phase == .alone ? unlistedHosts(in: context).prefix(1).map(Symptom.stopped) : []
+        return stopped + (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
             + (lacksWitness && !readiness.isCurrent && delay.wait == .nothing ? [.lacksWitness] : [])
             + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)
     }

@@ -147,9 +147,7 @@ package final class IdentityController: Controller {
             loss = past.loss(entry, unapplied: unapplied, above: allocator.previousVersions?.retiredAt ?? 0)
         }
         if wasRestored, loss == .recovered { loss = nil }
-        let isVerified =
-            given?.isVerified == true || context.view.hasCaughtUp && !context.view.awaitsWitness && context.view.wait == .nothing
-            || context.settings.mutant == .rangesUsedAfterWait
+        let isVerified = given?.isVerified == true || context.view.mayKeepRanges || context.settings.mutant == .rangesUsedAfterWait
         return Facts(published: decoded.ranges, rivals: rivals, loss: loss, isUsable: isUsable, isVerified: isVerified)
     }
 
@@ -179,8 +177,10 @@ package final class IdentityController: Controller {
                 + "tables with such keys, then restart the agent to clear this problem", in: context)
     }
 
-    /// An overlap that was settled before the start is not reported again, so a restart clears the problem.
+    /// An overlap that was settled before the start is not reported again, so a restart clears the problem. A new actor has
+    /// settled nothing, although its first sync may have ended before its first review.
     private func reportOverlaps(with published: [IdentityRange], isFirst: Bool, in context: any ControllerContext) {
+        let isFirst = isFirst && !past.isNewActor
         // The rows that this host wrote before it joined have keys from the ranges of its former ID.
         let (own, former) = (context.node.configuration.actor, past.formerActor)
         let earlier = published.filter { $0.node == former }

@@ -26,6 +26,13 @@ extension Symptom {
         "this host is not ready, because none of the peers that it reaches has caught up with the cluster: start a permanent host that is "
             + "down, or retire those hosts with `patina cluster remove`", about: "no witness")
 
+    static func stopped(_ host: RememberedHost) -> Symptom {
+        let text =
+            "this host cannot catch up, because \(host.name ?? "the host \(host.record.actor)") was stopped and may have newer data: "
+            + "start its agent, or retire it with `patina cluster remove`"
+        return Symptom(.cutOff, text, about: "stopped \(host.record.actor)")
+    }
+
     static func unreachable(_ member: Member) -> Symptom {
         let (record, name) = (member.record, member.attributes.host ?? "the member \(member.record.actor)")
         let text = "this host cannot sync with \(name) at \(record.address): check that host's status, and UDP connectivity between the two"

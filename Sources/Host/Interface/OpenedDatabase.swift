@@ -44,10 +44,9 @@ extension Store {
     /// A founder is the only instance that keeps the old ID's last versions.
     package func leaveImage(_ exit: ImageExit) throws(StoreError) {
         let database = try OpenedDatabase(self)
-        // A restored database with versions of its own ID was told to continue that member.
-        let isImage =
-            database.memory?.mark == .restored
-            ? database.past.versions.isEmpty : generation > 1 && database.memory?.mark ?? .never == .never
+        let mark = database.memory?.mark ?? .never
+        let continuesMember = try wasRestoredAsItsActor() && !database.past.versions.isEmpty
+        let isImage = mark == .restored ? !continuesMember : generation > 1 && mark == .never
         guard isImage, database.members.allSatisfy({ $0.actor == actor }) else { return }
         // Instances may have used the same numbers since the copy, so those versions are reissued. If the files do not show when they were
         // copied, the last run that wrote stands for that time.

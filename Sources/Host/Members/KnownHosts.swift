@@ -32,15 +32,16 @@ package struct KnownHosts {
 
     package var sortedHosts: [RememberedHost] { hosts.keys.sorted().compactMap { hosts[$0] } }
 
-    /// Whether a permanent host may return that is none of these members. The protocol soon forgets a member that has left, but that one
+    /// The permanent hosts that may return and are none of these members. The protocol soon forgets a member that has left, but that one
     /// may only be stopped. It counts until it is removed or replaced.
-    func hasPermanentHost(besides members: [Member], removals: [HostRemoval]) -> Bool {
+    func permanentHosts(besides members: [Member], removals: [HostRemoval]) -> [RememberedHost] {
         let (listed, successors) = (Set(members.map(\.record.actor)), Successors(among: members))
         let removals = Dictionary(grouping: removals, by: \.actor)
-        return hosts.contains { actor, host in
+        let unlisted = hosts.filter { actor, host in
             !host.isEphemeral && !host.isLeftBehind && !listed.contains(actor) && !successors.replace(host.record.address, named: host.name)
                 && !(removals[actor] ?? []).contains { $0.covers(host.record) }
         }
+        return unlisted.keys.sorted().compactMap { unlisted[$0] }
     }
 
     // MARK: Inputs

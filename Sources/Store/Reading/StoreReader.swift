@@ -165,12 +165,15 @@ public final class StoreReader {
             guard !isClosed else { throw .closed }
             connection.boundValues(false)
             defer { connection.boundValues(true) }
+            // The sites and the catalog must be those of the rows, or a row of a new site would look damaged.
+            try connection.statement(.beginReading).run()
+            defer { connection.rollBack() }
             let current = try clocks.current()
             if task.kind == .audit { options.giveRetentions(to: current.catalog) }
             let reader = VersionReader(clocks: current, limits: options.limits, refreshesClocks: true, postponed: notes.postponed)
             switch task {
-            case .read(let request): return try reader.read(request)
-            case .audit(let step): return .audit(try reader.audit(step))
+            case .read(let request): return try reader.answer(request)
+            case .audit(let step): return .audit(try reader.answer(step))
             case .apply, .saveMembers, .snapshot: return .unsupported
             }
         } catch {

@@ -55,6 +55,11 @@ struct VersionReader {
     func audit(_ task: AuditTask) throws(StoreError) -> AuditResult {
         try connection.statement(.beginReading).run()
         defer { connection.rollBack() }
+        return try answer(task)
+    }
+
+    /// Like `audit`, inside an open read transaction.
+    func answer(_ task: AuditTask) throws(StoreError) -> AuditResult {
         try refreshClocksIfNeeded()
         return try RowAuditor(clocks: clocks).answer(task, byteLimit: AuditTask.answerBytes)
     }

@@ -64,7 +64,7 @@ import Testing
             decoder: FrameDecoder(cluster: 7, limit: 1_024))
         if isFetched { session.large = (Sample.chunk(0, 1), Fingerprint.zero) }
         node.sync.served.append(session)
-        node.beginHandover(timeout: .seconds(60), now: .zero, into: &effects)
+        node.beginHandover(timeout: .seconds(60), hasUnlistedHosts: false, now: .zero, into: &effects)
         node.noteServedParts()
         let peer = Member(record: Sample.record(1), incarnation: 0, state: .alive)
         let ended = node.handover.advance(ledger: ledger, hasPeers: true, members: { [peer] }, now: now, into: &effects)

@@ -197,7 +197,7 @@ package final class ControllerSet: ControllerContext {
             return nil
         }
         return
-            "\(cause). It accepts no writes, and none of its rows reach another host. \(repair)To join again as a new host, stop the agent, "
+            "\(cause). It accepts no writes and none of its rows reach another host. \(repair)To join again as a new host, stop the agent, "
             + "move its database, configuration and keys away, and run `patina init join` with a new token"
     }
 

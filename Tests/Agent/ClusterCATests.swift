@@ -224,7 +224,7 @@ struct ClusterCATests {
         let (root, other) = (try #require(PublicKeyID(bytes: Array(1...16))), try #require(PublicKeyID(bytes: Array(2...17))))
         func host(_ number: UInt16, port: UInt16? = nil, isPresent: Bool = true, isEphemeral: Bool = false) -> KnownHost {
             KnownHost(
-                actor: ActorID(high: 0, low: UInt64(number)), address: Address(ipv4: 1, port: port ?? number), name: "\(number)",
+                actor: ActorID(high: 0, low: UInt64(number)), address: Address(ipv4: 1, port: port ?? number), name: "\(port ?? number)",
                 isPresent: isPresent, isEphemeral: isEphemeral)
         }
         let hosts = [host(1), host(2, isPresent: false), host(3, isPresent: false, isEphemeral: true), host(4, port: 1, isPresent: false)]

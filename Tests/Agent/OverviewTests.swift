@@ -70,7 +70,8 @@ import Testing
 
     @Test("overview: hosts that have left or were replaced, and a moment's lack, need no attention")
     func calm() {
-        let view = Self.overview([Self.host(1), Self.host(2, .left), Self.host(3, .down, at: 4), Self.host(4) { $0.behind = .seconds(2) }])
+        let replaced = Self.host(3, .down, name: "host-4", at: 4)
+        let view = Self.overview([Self.host(1), Self.host(2, .left), replaced, Self.host(4) { $0.behind = .seconds(2) }])
         #expect(view["health"] == .string("ok") && Self.kinds(view) == [] && Self.healths(view) == ["ok", "gone", "gone", "ok"])
         let lines = StatusText(view, width: 80, showsAll: false).lines
         #expect(
@@ -98,7 +99,8 @@ import Testing
         for (goodbye, health) in [(Self.now, "gone"), (Self.now - 900_000, "critical")] {
             var left = Self.host(3, .left)
             left.member.since = goodbye
-            #expect(Self.healths(Self.overview([Self.host(1), Self.host(2, .down, at: 3), left])) == ["ok", health, "gone"])
+            let down = Self.host(2, .down, name: "host-3", at: 3)
+            #expect(Self.healths(Self.overview([Self.host(1), down, left])) == ["ok", health, "gone"])
         }
     }
 

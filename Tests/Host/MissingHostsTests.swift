@@ -31,7 +31,8 @@ import Testing
     func reasons() {
         #expect(isMissing() && isMissing(members: [other(named: "cedar", port: 2)]))
         #expect(!isMissing(members: [Member(record: lost, incarnation: 0, state: .down)]))
-        #expect(!isMissing(isReplaced: true) && !isMissing(members: [other(named: "birch", port: 1)]))
+        #expect(!isMissing(isReplaced: true) && !isMissing(members: [other(named: "cedar", port: 1)]))
+        #expect(isMissing(members: [other(named: "birch", port: 1)]), "a host of another name has only taken the address")
         #expect(!isMissing(removal: .permanent) && !isMissing(removal: .forgotten(throughGeneration: 2)))
         #expect(isMissing(removal: .forgotten(throughGeneration: 1)))
     }

@@ -199,13 +199,20 @@ def test_skipped_numbers_are_no_gap_after_a_restart(workspace: Workspace) -> Non
 
 
 def roll_back_with_its_peer(workspace: Workspace) -> tuple[Server, Server]:
-    """The first host repeats a key, because the only peer that it meets lacks its lost writes too. The second host has them and is down."""
+    """The first host repeats a key, because only an ephemeral host has its lost writes. That is the second one, which is down."""
     first, second = shop(workspace)
+    second.terminate()
+    second.edit("[gossip]\n", "[gossip]\nephemeral = true\n")
+    workspace.wait_for_members([first, second.start()])
     third = Server(workspace, "third", first, shared=True).start()
     wait_until(lambda: third.client().request("GET", "/v1/ready").status == 200, 20, "the third host is ready")
-    third.terminate()
+    wait_until(lambda: first.client().scalar("SELECT count(*) FROM __patina_members") == 3, 20, "the first host knows the third")
     files = save(first)
-    lost = order(first.start(), "lost")
+    first.start()
+    wait_until(lambda: first.client().request("GET", "/v1/ready").status == 200, 20, "the first host is ready")
+    workspace.wait_for_members([first, second, third])
+    third.terminate()
+    lost = order(first, "lost")
     await_orders([second], 6)
     second.terminate()
     roll_back(first, files)

@@ -6,7 +6,12 @@ final class TokenGate: Sendable {
     /// The most requests that wait. Further ones are told to retry.
     static let limit = 4_096
 
-    private let content = Mutex<(state: TokenState, waiting: [@Sendable () -> Void])>((.complete, []))
+    private struct Content {
+        var state = TokenState.complete
+        var waiting: [@Sendable () -> Void] = []
+    }
+
+    private let content = Mutex(Content())
 
     var state: TokenState { content.withLock { $0.state } }
     var isFull: Bool { content.withLock { $0.waiting.count >= Self.limit } }
@@ -22,7 +27,7 @@ final class TokenGate: Sendable {
     func take(_ state: TokenState) {
         let released = content.withLock { content in
             let released = state == .delayed ? [] : content.waiting
-            content = (state, state == .delayed ? content.waiting : [])
+            content = Content(state: state, waiting: state == .delayed ? content.waiting : [])
             return released
         }
         for resume in released { resume() }

@@ -203,7 +203,10 @@ package final class AvailabilityController: Controller {
 
     private func weighEvidence(in context: any ControllerContext) {
         evidence.review { actor in
-            context.node.member(actor).map { !$0.attributes.isEmpty && !$0.attributes.isEphemeral } ?? false
+            guard let attributes = context.node.member(actor)?.attributes else { return false }
+            if !attributes.isEmpty { return !attributes.isEphemeral }
+            // After a restart, a peer's attributes may arrive later than its data.
+            return context.knownHosts.hosts[actor].map { $0.name != nil && !$0.isEphemeral } ?? false
         } expected: {
             Set(context.hostStates().filter { !$0.isReplaced }.map(\.member.member.record.actor))
         }

@@ -39,7 +39,7 @@ package final class IdentityController: Controller {
     private var given: Facts?
     private var givenRevision = 0
     private var ownRanges: [IdentityRange] = []
-    /// The number of claimed values of each width at the start. A restart clears the problem of scarce values until another range is claimed.
+    /// The claimed values of each width at the start. A restart clears the problem of scarce values until another range is claimed.
     private var initialSizes: [Int64]?
     private var scarce: [IdentityWidth] = []
     private var publicationFailure: StoreError?
@@ -177,10 +177,10 @@ package final class IdentityController: Controller {
                 + "tables with such keys, then restart the agent to clear this problem", in: context)
     }
 
-    /// An overlap that was settled before the start is not reported again, so a restart clears the problem. A new actor has
+    /// An overlap that was settled before the start is not reported again, so a restart clears the problem. A new member has
     /// settled nothing, although its first sync may have ended before its first review.
     private func reportOverlaps(with published: [IdentityRange], isFirst: Bool, in context: any ControllerContext) {
-        let isFirst = isFirst && !past.isNewActor
+        let isFirst = isFirst && !past.isNewMember
         // The rows that this host wrote before it joined have keys from the ranges of its former ID.
         let (own, former) = (context.node.configuration.actor, past.formerActor)
         let earlier = published.filter { $0.node == former }

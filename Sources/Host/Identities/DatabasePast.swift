@@ -14,14 +14,17 @@ package struct DatabasePast: Sendable {
     package var lineage: UInt64 = 0
     /// The process uses the version numbers above this one. It differs between two starts from the same files.
     package var floor: UInt64 = 0
-    /// The actor has written nothing, and the database has never synced.
-    package var isNewActor = false
+    /// The database has never synced.
+    package var isNewMember = false
     /// The actor ID that the database has given up.
     package var formerActor: ActorID?
     /// The node's own versions at the start.
     var versions = IntervalSet()
 
     package init() {}
+
+    /// The actor has written nothing, and the database has never synced.
+    package var isNewActor: Bool { isNewMember && versions.isEmpty }
 
     /// How many of its own versions between these numbers the node had at the start.
     package func versionCount(above lower: UInt64, upTo upper: UInt64) -> UInt64 {
@@ -41,4 +44,15 @@ package struct DatabasePast: Sendable {
         // After a start with a wrong clock, the lost versions may lie above those of this process, which has no long gaps of its own.
         return entry.gaps.ranges.contains { $0.upperBound >= max($0.lowerBound, floor) + Merge.skip } ? .recovered : nil
     }
+}
+
+/// How many of its own versions a node had when a process started. If it later has more between the two numbers, peers have returned
+/// lost ones.
+package struct VersionCount: Hashable, Sendable {
+    /// The ranges were last retired at this version, so the loss of earlier ones does not matter.
+    package var retiredAt: UInt64
+    package var floor: UInt64
+    package var count: UInt64
+
+    package init(retiredAt: UInt64, floor: UInt64, count: UInt64) { (self.retiredAt, self.floor, self.count) = (retiredAt, floor, count) }
 }

@@ -2,49 +2,6 @@ import PatinaProtocol
 import PatinaStore
 import Synchronization
 
-/// A sequence whose values an `IdentityAllocator` hands out.
-package protocol IdentitySequence: Sendable {
-    /// Identifies the counter. It survives renames, and differs for a sequence that is dropped and created again.
-    var key: String { get }
-    var width: IdentityWidth { get }
-    var start: Int64 { get }
-    var increment: Int64 { get }
-    /// The column that takes its values, if any.
-    var column: (table: String, name: String)? { get }
-}
-
-package enum IdentityError: Error {
-    /// This node has no range of values left.
-    case exhausted
-    case unsaved(any Error)
-}
-
-/// A query for the highest value that a column already has in this node's ranges.
-package struct IdentityProbe: Sendable {
-    /// In SQLite's dialect. It returns one row with one column.
-    package let sql: String
-    let sequence: any IdentitySequence
-
-    package var key: String { sequence.key }
-
-    /// The lowest value that the sequence may continue with, given the query's result.
-    func value(after highest: Value) -> Int64 {
-        guard case .integer(let value) = highest, value <= sequence.width.maximum else { return 1 }
-        return value + sequence.increment
-    }
-}
-
-/// How many of its own versions a node had when a process started. If it later has more between the two numbers, peers have returned
-/// lost ones.
-package struct VersionCount: Hashable, Sendable {
-    /// The ranges were last retired at this version, so the loss of earlier ones does not matter.
-    package var retiredAt: UInt64
-    package var floor: UInt64
-    package var count: UInt64
-
-    package init(retiredAt: UInt64, floor: UInt64, count: UInt64) { (self.retiredAt, self.floor, self.count) = (retiredAt, floor, count) }
-}
-
 /// Hands out the values of all sequences on one node.
 ///
 /// Counters are saved ahead of their use, so a value is never handed out twice, and a restart leaves a gap.

@@ -29,7 +29,7 @@ package struct OpenedDatabase: Sendable {
         (past.lineage, past.floor) = (memory?.lineage ?? 0, life?.floor ?? 0)
         past.versions = ledger[actor]?.complete ?? IntervalSet()
         past.formerActor = former?.actor
-        past.isNewActor = past.versions.isEmpty && memory?.mark == .never
+        past.isNewMember = memory?.mark == .never
         return past
     }
 }
@@ -38,8 +38,8 @@ package struct OpenedDatabase: Sendable {
 package enum ImageExit: Sendable { case founding, joining }
 
 extension Store {
-    /// Prepares the database of a host that has just been set up for a cluster. It may come from a machine image, whose other instances have
-    /// the same actor ID. Unless it is a member's already, its next opening gives it a new one, and keeps its rows.
+    /// Prepares the database of a host that has just been set up for a cluster. It may come from a machine image, whose other instances
+    /// have the same actor ID. Unless it is a member's already, its next opening gives it a new one, and keeps its rows.
     ///
     /// A founder is the only instance that keeps the old ID's last versions.
     package func leaveImage(_ exit: ImageExit) throws(StoreError) {

@@ -80,9 +80,11 @@ extension CertificateService {
         }
     }
 
+    private static let namedPeerLimit = 5
+
     /// The rest of a sentence about a signer that has not caught up.
     static func admitsNobody(awaiting peers: [String]) -> String {
-        let names = peers.isEmpty ? "" : " (such as \(peers.prefix(JoinService.Limits.members).joined(separator: ", ")))"
+        let names = peers.isEmpty ? "" : " (such as \(peers.prefix(namedPeerLimit).joined(separator: ", ")))"
         return "has not caught up with its cluster, so it admits no new host; if its peers\(names) are gone for good, run "
             + "`patina cluster remove` there for each, and take them out of its gossip.bootstrap"
     }

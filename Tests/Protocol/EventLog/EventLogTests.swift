@@ -342,7 +342,7 @@ import Testing
         // When this fails and nothing else does, the layout has changed: raise EventLog.format and put the new digest here.
         var hasher = Fingerprint.Hasher(seed: UInt64(EventLog.format))
         hasher.combine(try Self.log())
-        #expect("\(hasher.finish())" == "19b8cacda297f0acfaa60d23d92b5122")
+        #expect("\(hasher.finish())" == "19cf5960cb52c8fa43e8137bc7c30b79")
     }
 }
 

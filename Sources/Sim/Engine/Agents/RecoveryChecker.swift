@@ -33,7 +33,7 @@ final class RecoveryChecker {
 
     private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
         if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
-        // The fault `remove` names only a machine's last actor, so an earlier one stays down. So does one whose machine has another name now.
+        // The fault `remove` names only a machine's last actor, so an earlier one stays down. So does one whose machine was renamed.
         let awaited = actors.filter { (isGone($0.host) || $0.name != $0.host.name) && !($0.host.isRemoved && $0.id == $0.host.identity) }
         switch (problem.kind, problem.subject) {
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }

@@ -25,7 +25,7 @@ package enum DiskFault: Hashable, Sendable {
 
     /// Why live runs do not support these faults. See `FaultKind.notLive`.
     package static let needsOwnDisk =
-        "a real disk loses nothing when a process is killed, and making it fail would need a custom file system and root"
+        "making a real disk fail would need a custom file system and root"
 
     /// One of the files of a database.
     package enum File: String, Hashable, Sendable, CaseIterable {
@@ -87,7 +87,7 @@ package struct ForeignWriteAction: FaultAction {
 extension FaultKey {
     static let loses = FaultKey(
         "loses", .word(["anything", "nothing"]), .word("anything"),
-        "`nothing`: if the disk holds data that no other running node has, only stop the node and leave the disk unchanged")
+        "`nothing`: only stop the node if it has data that no other running node has")
 }
 
 extension FaultKind {

@@ -8,6 +8,7 @@ import concurrent.futures
 import http.client
 import json
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -172,6 +173,7 @@ def revoke(stolen, remover, cut_off, others):
     known = len(stolen.acknowledged)
     secret = wait_until(remover.write, 10, "a write")
     time.sleep(5)
+    check(not stolen.write(), "the removed host accepts a write")
     stolen.kill()
     check(not stolen.start().has(secret), "the removed host still receives rows")
     time.sleep(5)
@@ -179,6 +181,13 @@ def revoke(stolen, remover, cut_off, others):
     stolen.kill()
     for file in stolen.database.parent.glob("state.db*"):
         shutil.rmtree(file) if file.is_dir() else file.unlink()
+    (stolen.database.parent / "denials-state.db").unlink(missing_ok=True)
+    # A host that learns of its removal refuses writes, so the thief writes before it calls a member.
+    configuration = stolen.configuration.read_text()
+    stolen.configuration.write_text(re.sub(r"(?ms)^bootstrap = \[.*?\]$", "bootstrap = []", configuration))
+    wait_until(stolen.start().write, 30, "the thief writes")
+    stolen.kill()
+    stolen.configuration.write_text(configuration)
     stolen.start()
     time.sleep(5)
     check(not stolen.has(secret), "the removed host joined again with an empty database")

@@ -96,7 +96,9 @@ final class AvailabilityChecker {
         watches[host.index].isIsolated = availability.isIsolated
         guard availability.isReady, let required = watches[host.index].required.take() else { return }
         findings.outcome.readyProcesses += 1
-        guard findings.count(.readiness, isInForce: !mayHoldBack(since: findings.history[host].pausedTableAt)),
+        // A partition may keep the end of a pause from the host.
+        let pausedAt = host.process?.store?.isPausing == true ? findings.clock.now : findings.history[host].pausedTableAt
+        guard findings.count(.readiness, isInForce: !mayHoldBack(since: pausedAt)),
             let missing = missing(of: required, at: host)
         else { return }
         findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had")

@@ -171,6 +171,9 @@ final class FaultHistory {
         sample()
     }
 
+    /// A fault has taken a host for good without which this one cannot catch up.
+    func awaitsOperator(_ host: SimulatedHost) { hosts[host.index].trouble.extend(to: now) }
+
     func processEnds(at host: SimulatedHost) {
         sample()
         noteAbsence(of: host)

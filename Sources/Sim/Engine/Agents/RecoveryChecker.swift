@@ -18,6 +18,10 @@ final class RecoveryChecker {
     private var actors: [(id: ActorID, host: SimulatedHost, name: String)] = []
     /// For each host, whether it has accepted any request of a kind since its deadline. Never iterated.
     private var answers: [[Request: Bool]]
+    /// The hosts that wait for an operator to remove a lost actor. Never iterated.
+    private var unwitnessed: Set<Int> = []
+    /// When such a host last named that actor.
+    private var lossReportedAt = Instant.distantPast
 
     init(_ findings: AgentFindings, scenario: Scenario) {
         (self.findings, self.scenario, lasting) = (findings, scenario, LastingProblem.all(in: scenario))
@@ -28,13 +32,31 @@ final class RecoveryChecker {
 
     private func isDue(_ host: SimulatedHost) -> Bool {
         let bound = host.settings.recoveryTime
-        return bound > .zero && !isGone(host) && findings.clock.now >= .zero + (scenario.duration - scenario.drain + bound)
+        return bound > .zero && !isGone(host) && !unwitnessed.contains(host.index)
+            && findings.clock.now >= .zero + (scenario.duration - scenario.drain + bound)
+    }
+
+    /// The fault `remove` names only a machine's last actor, so an earlier one stays down. So does one whose machine was renamed.
+    private var awaited: [(id: ActorID, host: SimulatedHost, name: String)] {
+        actors.filter { (isGone($0.host) || $0.name != $0.host.name) && !($0.host.isRemoved && $0.id == $0.host.identity) }
+    }
+
+    /// Beside empty peers, a host stays unready until the lost actors are removed, and so do those peers. One of them must name the actor.
+    private func noteWitness(of host: SimulatedHost, problems: [Symptom]) {
+        let lacksWitness = problems.contains { $0.subject == "no witness" }
+        if lacksWitness, awaited.contains(where: { actor in problems.contains { $0.subject == "\(actor.id)" } }) {
+            lossReportedAt = findings.clock.now
+        }
+        guard lacksWitness, !findings.history.isPast(lossReportedAt) else {
+            unwitnessed.remove(host.index)
+            return
+        }
+        unwitnessed.insert(host.index)
+        findings.history.awaitsOperator(host)
     }
 
     private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
         if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
-        // The fault `remove` names only a machine's last actor, so an earlier one stays down. So does one whose machine was renamed.
-        let awaited = actors.filter { (isGone($0.host) || $0.name != $0.host.name) && !($0.host.isRemoved && $0.id == $0.host.identity) }
         switch (problem.kind, problem.subject) {
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
         case (.other, "postponed purge"): return !awaited.isEmpty
@@ -61,6 +83,7 @@ final class RecoveryChecker {
 
     /// - Parameter problems: the host's status; nil if it does not answer.
     func check(_ host: SimulatedHost, problems: [Symptom]?) {
+        noteWitness(of: host, problems: problems ?? [])
         guard isDue(host) else { return }
         guard let problems else { return findings.violated(.recovery, "node:\(host.index) does not run") }
         let lacksWrites = AgentFindings.Report.unappliedWrites.matches

@@ -97,7 +97,8 @@ final class ServiceChecker {
         }
         // The versions that a host refuses make it withhold later ones, which may change only a status.
         let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
-        guard mayDiffer, differ(withholds ? "id || status" : "id") else {
+        let isCatchingUp = check == .liveInstances && history.hasExpiredTombstones && !(observer.isReady && host.isReady)
+        guard mayDiffer, !isCatchingUp, differ(withholds ? "id || status" : "id") else {
             let fault = KnownFault(behind: check, at: observer, about: host, history) { differ("id || status") }
             let pair = [observer.index, host.index]
             if let fault { marks[pair] = (fault, now) }
@@ -190,15 +191,20 @@ extension KnownFault {
             return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
                 && observer.aliveMembers.contains { $0.actor == host.identity }
         }
+        // A host that cannot reach its bootstrap address tries one down member at a time, at random.
+        var isUnmet: Bool { history.hasBrokenLink(host) && !observer.aliveMembers.contains { $0.actor == host.identity } }
         if check == .deadInstances, !history.isPast(history[host].failsToStartAt, by: .seconds(3)) {
             self = .startLoopRenewsDoubt
         } else if check == .deadInstances, isStillProbing {
             self = .isolationNoticedLate
-        } else if check == .liveInstances, history.hasBrokenLink(observer, to: host) {
+        } else if check == .liveInstances, history.hasBrokenLink(observer, to: host) || isUnmet {
             self = .indirectHostUnknown
         } else if !history.isPast(history[observer].holdsTablesAt), isBehind {
             self = .catalogWithheld
         } else if !history.isPast(max(history[observer].thinLinkAt, history[host].thinLinkAt)), isBehind {
+            self = .catalogBehindBacklog
+        } else if check == .liveInstances, history.hasExpiredTombstones, isBehind {
+            // Such a long absence leaves a backlog too, and rules out a snapshot.
             self = .catalogBehindBacklog
         } else {
             return nil

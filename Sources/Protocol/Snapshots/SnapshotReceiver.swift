@@ -254,10 +254,15 @@ struct SnapshotReceiver: Sendable {
     }
 
     /// Called in every sync round. Abandons a transfer that has stalled or is no longer needed.
-    mutating func tick(now: Instant, ledger: VersionLedger, into actions: inout [SnapshotAction]) {
+    mutating func tick(now: Instant, context: NodeContext, into actions: inout [SnapshotAction]) {
         if let until = detour?.until, now >= until { detour = nil }
-        if isIdle, part?.isSuperseded(by: ledger) == true { dropPart(Self.superseded, into: &actions) }
-        guard let part, now - part.progressedAt >= SnapshotLimits.stall else { return }
+        if isIdle, part?.isSuperseded(by: context.ledger) == true { dropPart(Self.superseded, into: &actions) }
+        guard let part else { return }
+        // A sender that is down may only be cut off, but one that has left or was removed has no snapshot any more.
+        if context.members.place(of: part.sender.actor).map({ context.members[$0].state }) ?? .left == .left {
+            return abandon("\(part.sender.address) has left", pause: SnapshotLimits.pause, now: now, into: &actions)
+        }
+        guard now - part.progressedAt >= SnapshotLimits.stall else { return }
         let reason = "no data from \(part.sender.address) for \(SnapshotLimits.stall.components.seconds) s"
         abandon(reason, pause: SnapshotLimits.pause, now: now, into: &actions)
     }

@@ -77,9 +77,9 @@ extension Sync {
         perform(actions, now: now, into: &outputs)
     }
 
-    mutating func tickSnapshots(now: Instant, ledger: VersionLedger, into outputs: inout [Output]) {
+    mutating func tickSnapshots(now: Instant, context: NodeContext, into outputs: inout [Output]) {
         var actions: [SnapshotAction] = []
-        snapshotReceiver.tick(now: now, ledger: ledger, into: &actions)
+        snapshotReceiver.tick(now: now, context: context, into: &actions)
         snapshotSender.tick(now: now, into: &actions)
         perform(actions, now: now, into: &outputs)
     }

@@ -304,7 +304,7 @@ public struct Sync {
         rates.prune(now: now)
         if own.count >= limits.ownSessions { relieveSlowestSession(now: now) }
         if !refusals.isEmpty { expireRefusals(now: now, context: context) }
-        if usesSnapshots { tickSnapshots(now: now, ledger: context.ledger, into: &outputs) }
+        if usesSnapshots { tickSnapshots(now: now, context: context, into: &outputs) }
         let mayOpen = own.count < limits.ownSessions && !snapshotReceiver.excludesVersions
         if mayOpen, let server = chooseHurriedServer(members: context.members) {
             round.lastOpened = now

@@ -104,6 +104,18 @@ import Testing
         #expect(pair.receiver.sync.snapshotReceiver.sought == nil)
     }
 
+    @Test("snapshot: a sender that has left is given up at once, but not one that is down", arguments: [Member.State.left, .down])
+    func departed(state: Member.State) throws {
+        let pair = SnapshotPair()
+        pair.cutAt = 5_000
+        pair.talk()
+        let place = try #require(pair.receiver.context.members.place(of: Sample.actor(1)))
+        pair.receiver.context.members[place].state = state
+        pair.receiver.context.members.moved(place)
+        pair.pass(.seconds(1), atReceiver: true)
+        #expect((pair.notifications.last == .abandoned(reason: "\(sender) has left")) == (state == .left))
+    }
+
     @Test("snapshot: what has come is dropped once others have brought all versions, and not before", arguments: [1, 2] as [UInt64])
     func overtaken(first: UInt64) {
         let pair = SnapshotPair()

@@ -75,14 +75,15 @@ final class KeyChecker {
     func checkKeys(of host: SimulatedHost) {
         guard let process = host.process else { return }
         for key in writes.keys.sorted() {
-            if let found = try? row(of: key, in: process) ?? [] { check(key, found, at: host) }
+            if let found = try? row(of: key, in: process) ?? [] { check(key, found, at: host, isFinal: true) }
         }
     }
 
     /// Judges a key's row, which is empty if there is none, on a host that has all writes of the key.
-    func check(_ key: String, _ found: [Value], at host: SimulatedHost) {
-        guard let all = writes[key], let last = all.last,
-            findings.count(.keys, isInForce: !exempted.contains(key) && all.allSatisfy { host.has($0.version) }),
+    func check(_ key: String, _ found: [Value], at host: SimulatedHost, isFinal: Bool = false) {
+        // Until a clone has reissued its writes, a ledger may list another write under the same number.
+        func has(_ write: Write) -> Bool { host.has(write.version) && (isFinal || !findings.history.ambiguous.includes(write.version)) }
+        guard let all = writes[key], let last = all.last, findings.count(.keys, isInForce: !exempted.contains(key) && all.allSatisfy(has)),
             !Self.shows(found, last.value)
         else { return }
         let (rivals, margin) = (last.unseen.map { all[$0] }, host.settings.keyRetention / 2)

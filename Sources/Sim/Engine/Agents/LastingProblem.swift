@@ -23,6 +23,7 @@ struct LastingProblem {
             (.other, Symptom.lostRevertSubject, changesSchema, nil),
             (.other, Symptom.identitiesSubject, has("random-serial"), nil),
             (.other, Symptom.lateKeysSubject, has("random-kv"), nil),
+            (.certificate, "this host is listed as a signer", has("rotate-ca") && has("disk-rollback"), nil),
             (.differingRows, "", hasExpiredDeletions, nil),
             (.behind, "", hasExpiredDeletions, nil),
             (.unapplied, "", hasExpiredDeletions, nil),

@@ -124,8 +124,10 @@ final class RemovalChecker {
         }
         referee.metrics.removal = outcome
         for writer in referee.acknowledged.versions.keys.sorted() {
-            guard let actor = referee.acknowledged.versions[writer]?.actor, hosts[writer % hosts.count].isRemoved || named.contains(actor)
-            else { continue }
+            // A stopped host cannot be removed if no member that is left has known it.
+            let host = hosts[writer % hosts.count]
+            let isGone = host.isRemoved || !host.isUp && host.settings.acceptsLimits
+            guard let actor = referee.acknowledged.versions[writer]?.actor, isGone || named.contains(actor) else { continue }
             var kept = IntervalSet()
             for host in members { kept.insert(host.ledger?[actor]?.complete ?? IntervalSet()) }
             referee.acknowledged.require(only: kept, of: writer)

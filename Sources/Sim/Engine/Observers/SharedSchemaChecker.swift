@@ -26,9 +26,11 @@ final class SharedSchemaChecker {
         tables[ActorVersion(host.identity, version)] = row.table
     }
 
-    /// - Parameter absent: the nodes that were away for longer than tombstones are kept. Others may refuse their rows.
+    /// - Parameter absent: the nodes that were away for longer than tombstones are kept. Others may refuse their rows, and
+    ///   then differ from a new host, which has no reason to.
     func failures(without absent: [Int]) -> [SimulationReport.CheckResult] {
-        let members = hosts.filter { !$0.isRemoved && !absent.contains($0.index) }
+        func refuses(_ host: SimulatedHost) -> Bool { !absent.isEmpty && host.process?.node.refusedWrites.isEmpty == false }
+        let members = hosts.filter { !$0.isRemoved && !absent.contains($0.index) && !refuses($0) }
         let stores = members.compactMap { host in host.process?.store.map { (name: "node:\(host.index)", store: $0) } }
         let required = marked.filter { row in members.contains { $0.index == row.host && $0.writer == row.writer && !$0.hasLostData } }
         // `matches-oracle` compares the scenario's own tables row by row.

@@ -82,9 +82,8 @@ final class StoreChecker {
     func differingReplicas(losses: SchemaLosses, explained: UInt64?) -> SimulationReport.CheckResult? {
         let (repaired, refused, open) = (referee.metrics.repairedRows, referee.metrics.refusedRepairs, referee.metrics.openRows)
         let isCorrupted = !losses.isEmpty || explained == nil && scenario.faults.contains { Self.corruptingFaults.contains($0.kind) }
-        // After such an absence, rows may differ in ways that no audit can decide or repair.
-        let limit = explained ?? 0
-        guard repaired > limit || refused + open > limit && !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
+        // After such an absence, deleted rows may return on some hosts, whether or not an audit can repair that.
+        guard max(repaired, refused + open) > explained ?? 0, !scenario.hasAbsence(beyond: .tombstones), !isCorrupted else { return nil }
         return SimulationReport.CheckResult(
             name: "replicas agree", valid: false,
             detail: "audits repaired \(repaired) rows, failed \(refused) repairs, and left \(open) that still differ")

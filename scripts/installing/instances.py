@@ -17,7 +17,7 @@ def one_image(debian: Debian, work: pathlib.Path) -> None:
     image = _make_image(debian, work)
     with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as pool:
         founder, *instances = hosts = [stack.enter_context(booted(number, image, work)) for number in (1, 2, 3, 4)]
-        founder.shell(f"{PATINA} init cluster {founder.address}")
+        founder.shell(f"{PATINA} init cluster {founder.address}; systemctl restart patina")
         token = founder.shell(f"{PATINA} join-token create --ephemeral")
 
         def launch(host: Host) -> None:

@@ -55,7 +55,18 @@ final class HandoverChecker {
 
     func began(at host: SimulatedHost) { isLong[host.index] = host.process?.node.unconfirmedVersions ?? 0 > Self.longVersions }
 
+    /// The mutant's node asks only about its own versions. It also takes any peer's copy for a confirmation, even if that peer has stopped.
+    private func mutated(_ outcome: HandoverOutcome, at host: SimulatedHost) -> HandoverOutcome {
+        guard host.settings.machine.mutant == .handoverOfOwnVersions else { return outcome }
+        var outcome = outcome
+        for other in hosts where other !== host {
+            outcome.unconfirmed.remove((other.ledger ?? other.lastLedger)?[host.identity]?.complete ?? IntervalSet(), of: host.identity)
+        }
+        return outcome
+    }
+
     func check(_ outcome: HandoverOutcome, at host: SimulatedHost, in cluster: some ClusterView) {
+        let outcome = mutated(outcome, at: host)
         if isLong[host.index], outcome.reason == .complete { findings.outcome.longHandovers += 1 }
         isLong[host.index] = false
         warned.insert(outcome.unconfirmed)

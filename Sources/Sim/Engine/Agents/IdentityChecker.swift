@@ -2,7 +2,7 @@ import PatinaProtocol
 import PatinaSimMeasures
 import PatinaStore
 
-/// Checks that no identity value is issued twice, and that no host runs out of them.
+/// Checks that no identity value is issued twice or from a range that is used on trust, and that no host runs out of them.
 ///
 /// The manual allows it in two cases, if the status of one of the hosts reports it: two hosts have claimed the same range before they
 /// heard of each other, or a host's files were rolled back or copied, and it caught up with peers that lacked the later writes too.
@@ -21,6 +21,8 @@ final class IdentityChecker {
     private var actors: Set<ActorID> = []
     /// The actors with which the instances of the machine image have started. Never iterated.
     private var instances: Set<ActorID> = []
+    /// The process that has first used each range of an actor, by the range's first value. Never iterated.
+    private var users: [ActorID: [Int64: [Int]]] = [:]
 
     init(_ findings: AgentFindings) { self.findings = findings }
 
@@ -37,7 +39,20 @@ final class IdentityChecker {
         findings.violated(.identities, "node:\(host.index) has no value left for \(sequence)")
     }
 
+    /// Files that were rolled back look like any others, so a host that has not caught up may not continue in an earlier process's range.
+    private func checkRange(of value: Int64, at host: SimulatedHost) {
+        guard let agent = host.process?.agent else { return }
+        let process = [host.index, host.processID]
+        for range in agent.identities.ownRanges where !range.isRetired && range.values.contains(value) {
+            let user = users[host.identity]?[range.values.lowerBound] ?? process
+            users[host.identity, default: [:]][range.values.lowerBound] = user
+            guard user != process, host.process?.core.controllers?.view.hasCaughtUp == false else { continue }
+            findings.violated(.identities, "node:\(host.index) has not caught up, and takes \(value) from the range of an earlier process")
+        }
+    }
+
     func issued(_ value: Int64, of sequence: String, at host: SimulatedHost) {
+        checkRange(of: value, at: host)
         findings.outcome.identities += 1
         if actors.insert(host.identity).inserted { findings.outcome.identityIssuers += 1 }
         let issuer = (host.index, host.identity, host.rollbacks)

@@ -1,11 +1,16 @@
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// Checks that no member applies a write that a host acknowledged while its status said that it was removed.
+/// Checks that a host whose status says that it was removed stops acknowledging writes, and that no member applies its last ones.
 final class RemovedWriteChecker {
+    /// Writes that the host had accepted before may wait for this long.
+    private static let drainTime = Duration.seconds(25)
+
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private var writes: [(version: ActorVersion, host: SimulatedHost)] = []
+    /// When each process first acknowledged a write in that state. Never iterated.
+    private var firstWrites: [[Int]: Instant] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost]) { (self.findings, self.hosts) = (findings, hosts) }
 
@@ -14,6 +19,11 @@ final class RemovedWriteChecker {
         // A host that has removed itself goes on until a peer has that record, and a disputed removal may be undone.
         guard findings.count(.removedWrites, isInForce: host.isRemoved && process.node.ownRemoval?.author != host.identity) else { return }
         writes.append((ActorVersion(host.identity, version), host))
+        let (key, now) = ([host.index, host.processID], findings.clock.now)
+        let first = firstWrites[key] ?? now
+        firstWrites[key] = first
+        guard now - first > Self.drainTime else { return }
+        findings.violated(.removedWrites, "node:\(host.index) acknowledges a write, and has known of its removal since \(first)")
     }
 
     func checkPeriodically() {

@@ -98,7 +98,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .rangesUsedAfterWait: "a host that has given up waiting for its peers continues in its old identity ranges"
         case .refusalIgnored: "a host that knows of its removal goes on writing and replicating"
         case .imageIdentityKept: "the instances of a machine image keep the actor ID of its database"
-        case .handoverOfOwnVersions: "a stopping host hands over only the versions that it has written"
+        case .handoverOfOwnVersions: "a stopping host hands over only its own versions, and to any peer"
         }
     }
 }

@@ -12,7 +12,7 @@ from support import check, check_equal, cores, cpu_bound, nightly, run, time_lim
 
 KNOWN_FAULTS = {
     "catalog-withheld": 50, "catalog-behind-backlog": 60, "start-loop-renews-doubt": 61, "indirect-host-unknown": 47,
-    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 307,
+    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
 }
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
@@ -24,30 +24,35 @@ HOST_MUTANTS = {
     "events-trusted": ("dead instances are not served", 169),
     "evidence-ignored": ("dead instances are not served", 90),
     "failed-listing-trusted": ("live instances are served", 44),
-    "files-trusted": ("never version-reused", 25),
+    "files-trusted": ("never version-reused", 523),
     "finished-not-restored": ("a cancellation undoes only itself", 2),
     "foreign-index-trusted": ("watchers miss no change", 1),
-    "gate-open": ("DDL waits for the cluster", 28),
+    "gate-open": ("DDL waits for the cluster", 200),
+    "handover-of-own-versions": ("a handover leaves nothing behind", 532),
     "handover-sampled": ("a handover leaves nothing behind", 16),
+    "image-identity-kept": ("no identity is issued twice", 224),
     "isolation-ignored": ("an isolated host doubts", 9),
     "keys-purged-young": ("no put is purged", 99),
     "lag-ignored": ("migrations wait for catch-up", 31),
     "members-renewed-only": ("admitted hosts rejoin", 161),
     "migrations-split": ("reads show whole migrations", 77),
     "never-ready-again": ("every host recovers", 2),
-    "positions-empty": ("a position covers what was seen", 45),
+    "positions-empty": ("a position covers what was seen", 387),
     "published-before-sync": ("no write is seen before its sync", 2),
     "ranges-trusted": ("no identity is issued twice", 88),
+    "ranges-used-after-wait": ("no identity is issued twice", 822),
     "ready-at-once": ("a ready host has the data", 3),
     "rebuilds-postponed": ("statements see new definitions", 147),
+    "refusal-ignored": ("a removed host changes nothing", 256),
     "removed-signer-admits": ("removed signers admit nobody", 190),
-    "revocations-ignored": ("revoked tokens stay revoked", 174),
+    "revocations-ignored": ("revoked tokens stay revoked", 292),
+    "rollback-ignored": ("first writes wait for peers", 684),
     "signers-by-name": ("only add-signer makes a signer", 78),
     "syncs-skipped": ("no write is seen before its sync", 2),
     "tables-applied-apart": ("dead instances are not served", 4),
     "unseen-writes-ignored": ("migrations keep or report writes", 835),
     "unsynced-rows-read": ("no write is seen before its sync", 2),
-    "writes-at-once": ("first writes wait for peers", 19),
+    "writes-at-once": ("first writes wait for peers", 802),
 }
 
 

@@ -33,7 +33,7 @@ HOST_MUTANTS = {
     "image-identity-kept": ("no identity is issued twice", 224),
     "isolation-ignored": ("an isolated host doubts", 9),
     "keys-purged-young": ("no put is purged", 99),
-    "lag-ignored": ("migrations wait for catch-up", 31),
+    "lag-ignored": ("migrations wait for catch-up", 131),
     "members-renewed-only": ("admitted hosts rejoin", 161),
     "migrations-split": ("reads show whole migrations", 77),
     "never-ready-again": ("every host recovers", 2),

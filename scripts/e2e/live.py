@@ -504,7 +504,7 @@ def test_refusals(workspace):
     """What real agents cannot do is refused before anything starts, with what can be done instead."""
     cases = {
         '[[fault]]\nid = "off"\nkind = "power-loss"\nselect = "node:1"\nat = "3s"\nfor = "1s"\n': (
-            "power-loss", "loses nothing", "partition-halves"),
+            "power-loss", "custom file system", "partition-halves"),
         '[[fault]]\nid = "new"\nkind = "rolling-upgrade"\nselect = "*"\nat = "3s"\n': ("rolling-upgrade", "one wire version"),
         "[node.transport]\nconnect_timeout = \"2s\"\n": ("transport.connect_timeout", "no such configuration key"),
     }

@@ -1,6 +1,7 @@
 // Goal: the view of the cluster names what is wrong once, the worst first, and people can read it at any size whatever members say.
 
 import PatinaAccess
+import PatinaHost
 import PatinaJSON
 import PatinaStore
 import TestSupport
@@ -34,7 +35,7 @@ import Testing
 
     private static func overview(_ reports: [HostReport], healthProblems: [HealthProblem] = []) -> JSONValue {
         var status = TelemetrySnapshot(actor: actor(1))
-        (status.hosts, status.healthProblems) = (reports, healthProblems)
+        (status.hosts, status.healthProblems) = (reports.markingReplaced(), healthProblems)
         return ClusterOverview(time: now, status: status).json
     }
 

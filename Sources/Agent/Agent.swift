@@ -112,7 +112,7 @@ public struct Agent: Sendable {
         let configuration = configuration.withOwnToken
         let listeners: AgentListeners
         do {
-            listeners = try await AgentListeners.open(node, configuration, file: configurationFile, log)
+            listeners = try await AgentListeners.open(node, configuration, file: configurationFile, log) { end.complete(()) }
         } catch {
             ending()
             await node.shutdown()
@@ -131,7 +131,7 @@ public struct Agent: Sendable {
             throw error
         }
         listeners.configuration.afterwards { templates.renderNow() }
-        listeners.report(templates)
+        listeners.started(with: templates)
         reloader.begin { [logger] in await listeners.reload(logger) }
         announce(listeners.addresses, node.actor, notifier)
         let watchdog = notifier.feedWatchdog {

@@ -93,9 +93,10 @@ package final class ControllerSet: ControllerContext {
             default: break
             }
         }
-        if evidenceRevision != host.node.evidenceRevision {
-            evidenceRevision = host.node.evidenceRevision
-            announce(.evidenceChanged)
+        if let changes = host.node.evidenceChanges, changes.revision != evidenceRevision {
+            let members = changes.members(since: evidenceRevision)
+            evidenceRevision = changes.revision
+            announce(.evidenceChanged(members))
         }
         for notification in effects.notifications { announce(.notified(notification)) }
         if needsReview { announce(.review) }

@@ -8,8 +8,8 @@ package struct ClusterMemory: Sendable {
     package var members: [(row: MemberChanges.Row, since: Int64)]
     /// The runtime's encoding of the hosts that the node has known.
     package var knownHosts: [UInt8] = []
-    /// The host's encoding of the members that could not store the results of their health checks.
-    package var doubtedHosts: [UInt8] = []
+    /// The members that could not store the results of their health checks.
+    package var doubtedHosts: [ActorID] = []
     /// Changes when the database is restored or copied.
     package var lineage: UInt64 = 0
 
@@ -26,15 +26,22 @@ package struct ClusterMemory: Sendable {
         members = try MembersTable.read(store.connection)
         lineage = try Lineage.read(store.connection)
         knownHosts = try Self.read(Self.knownHostsKey, in: store)
-        doubtedHosts = try Self.read(Self.doubtedHostsKey, in: store)
+        var reader = ByteReader(try Self.read(Self.doubtedHostsKey, in: store))
+        while let actor = try? reader.readActor(), (try? reader.readVarint()) != nil { doubtedHosts.append(actor) }
     }
 
     package static func keep(knownHosts: [UInt8], in store: Store) throws(StoreError) {
         try keep(knownHosts, as: knownHostsKey, in: store)
     }
 
-    package static func keep(doubtedHosts: [UInt8], in store: Store) throws(StoreError) {
-        try keep(doubtedHosts, as: doubtedHostsKey, in: store)
+    package static func keep(doubtedHosts: [ActorID], in store: Store) throws(StoreError) {
+        var writer = ByteWriter()
+        for actor in doubtedHosts {
+            writer.write(actor)
+            // Release 0.6.0 reads a deadline here.
+            writer.writeVarint(0)
+        }
+        try keep(writer.bytes, as: doubtedHostsKey, in: store)
     }
 
     private static func read(_ key: String, in store: Store) throws(StoreError) -> [UInt8] {

@@ -31,7 +31,7 @@ struct Patina: ParsableCommand {
                 "Operations",
                 subcommands: [
                     Cluster.self, JoinTokenCommand.self, TokenCommand.self, ClusterCACommand.self, ConfigCommand.self, Reload.self,
-                    BackupCommand.self, RestoreCommand.self, DebugCommand.self,
+                    LeaveCommand.self, BackupCommand.self, RestoreCommand.self, DebugCommand.self,
                 ]),
             CommandSection(
                 "Less common", isBrief: true,

@@ -9,10 +9,10 @@ import Testing
 @Suite struct StandingTrackerTests {
     private static let (own, peer) = (ActorID(high: 0, low: 1), ActorID(high: 0, low: 2))
 
-    private static func row(_ actor: ActorID, _ state: Member.State, isEphemeral: Bool = false) -> MemberChanges.Row {
-        let (record, attributes) = (
-            MemberRecord(actor: actor, address: Address(ipv4: 1, port: 1), generation: 1), MemberAttributes(host: "h\(actor.low)")
-        )
+    private static func row(_ actor: ActorID, _ state: Member.State, isEphemeral: Bool = false, generation: UInt64 = 1) -> MemberChanges.Row
+    {
+        let record = MemberRecord(actor: actor, address: Address(ipv4: 1, port: 1), generation: generation)
+        let attributes = MemberAttributes(host: "h\(actor.low)")
         return .init(record: record, state: state, attributes: isEphemeral ? attributes.markedEphemeral() : attributes, roundTripClass: nil)
     }
 
@@ -25,11 +25,11 @@ import Testing
         private let isEphemeral: Bool
 
         /// - Parameter state: the peer's since second 0, as the previous run left it; nil if it was unknown.
-        init(_ state: Member.State? = .alive, isEphemeral: Bool = false, doubts: DiskDoubts = DiskDoubts()) {
+        init(_ state: Member.State? = .alive, isEphemeral: Bool = false, failing: [ActorID] = []) {
             let rows = state.map { [(row: row(peer, $0, isEphemeral: isEphemeral), since: Instant.zero)] } ?? []
-            tracker = StandingTracker(own: own, rows: rows, doubts: doubts, settings: AvailabilitySettings())
+            tracker = StandingTracker(own: own, rows: rows, failing: failing, settings: AvailabilitySettings(), now: .zero)
             self.isEphemeral = isEphemeral
-            if doubts != DiskDoubts() { evidence = .missing }
+            if !failing.isEmpty { evidence = .missing }
             at(0)
         }
 
@@ -37,7 +37,7 @@ import Testing
         @discardableResult
         func at(_ second: Int, _ state: Member.State? = nil, _ new: StandingTracker.Evidence? = nil) -> HostStanding? {
             evidence = new ?? evidence
-            tracker.advance(to: .zero + .seconds(second), facts, isThorough: new != nil) { _ in evidence }
+            tracker.advance(to: .zero + .seconds(second), facts, changed: new == nil ? [] : [peer]) { _ in evidence }
             return show(MemberChanges(rows: state.map { [row(peer, $0, isEphemeral: isEphemeral)] } ?? []), at: second)
         }
 
@@ -49,83 +49,87 @@ import Testing
         }
     }
 
-    @Test("standings: a graceful stop is in doubt for the restart time, and then the host is gone")
-    func leaving() {
+    @Test("standings: a stopped agent is trusted for the restart time, and then the host is gone")
+    func stopping() {
         let view = View()
         #expect(view.at(1, .suspect) == .trusted && !view.tracker.needsClock)
-        #expect(view.at(10, .left) == .doubted(.restart) && view.tracker.needsClock)
-        #expect(view.at(24) == .doubted(.restart) && view.at(25) == .gone && !view.tracker.needsClock)
-        // A doubt never brings instances back.
+        #expect(view.at(10, .left) == .trusted && view.tracker.needsClock)
+        #expect(view.at(24) == .trusted && view.at(25) == .gone && !view.tracker.needsClock)
         #expect(view.at(30, .alive, .missing) == .failed && View(nil).at(0, .left) == .gone)
         let failed = View()
         #expect(failed.at(1, .down) == .failed && failed.at(2, .left) == .gone)
     }
 
-    @Test("standings: a host that returns needs evidence in time (how it was absent)", arguments: [Member.State.left, .down, nil])
+    @Test("standings: a host that has left is gone at once, also if that is learned after its stop")
+    func leaving() {
+        let (early, late, leaves) = (View(), View(), StandingTracker.Evidence(checks: .current(version: 0), leaves: true))
+        #expect(early.at(1, nil, leaves) == .trusted && early.at(2, .left) == .gone)
+        #expect(late.at(1, .left) == .trusted && late.at(2, nil, leaves) == .gone)
+    }
+
+    @Test("standings: attempts to start do not renew the restart time, whether or not their ends are seen", arguments: [true, false])
+    func startLoop(isSeenLeaving: Bool) {
+        let view = View()
+        view.at(0, nil, .missing)
+        let served = (1...20).filter { attempt in
+            if isSeenLeaving { view.at(2 * attempt, .left) }
+            let row = Self.row(Self.peer, .alive, generation: UInt64(1 + attempt))
+            return view.show(MemberChanges(rows: [row]), at: 2 * attempt) == .trusted
+        }
+        #expect(served == Array(1...8) && view.at(50, nil, .sound) == .trusted)
+    }
+
+    @Test("standings: a host that returns stays as it was until it has evidence (its absence)", arguments: [Member.State.left, .down, nil])
     func returning(absence: Member.State?) {
-        let (view, meanwhile): (View, HostStanding) = (View(absence == nil ? nil : .alive), absence == .left ? .doubted(.restart) : .failed)
-        view.at(1, absence)
-        #expect(view.at(10, .alive, .missing) == meanwhile && view.tracker.awaitsEvidence(at: .zero + .seconds(10)))
-        #expect(view.at(24, nil, .pending) == meanwhile && view.at(25) == .unknown(.restart))
-        #expect(!view.tracker.awaitsEvidence(at: .zero + .seconds(25)))
+        let (view, meanwhile): (View, HostStanding) = (View(absence == nil ? nil : .alive), absence == .left ? .trusted : .failed)
+        view.at(1, absence, .missing)
+        #expect(view.at(10, .alive) == meanwhile && view.tracker.returned.map(\.actor) == [Self.peer])
+        #expect(view.at(15, nil, .pending) == meanwhile && view.at(16) == .failed && view.at(98) == .failed)
         #expect(view.at(99, nil, .sound) == .trusted && !view.tracker.needsClock)
     }
 
-    @Test("standings: a host that returns is not trusted while its versions are missing, but the wait is limited")
+    @Test("standings: only a host that has dropped out waits for its versions, and the wait is limited")
     func gaps() {
         let view = View()
         #expect(view.at(1, nil, .incomplete) == .trusted && view.at(2, .down) == .failed)
-        #expect(view.at(10, .alive, .incomplete) == .failed && view.at(11, nil, .sound) == .trusted)
-        view.at(20, .down)
-        #expect(view.at(30, .alive, .missing) == .failed && view.at(32, nil, .incomplete) == .failed)
-        // A host that keeps naming later versions does not extend the wait.
-        #expect(view.at(35, nil, .missing) == .failed && view.at(39, nil, .incomplete) == .failed)
-        #expect(view.at(40) == .trusted && !view.tracker.needsClock)
+        #expect(view.at(10, .alive) == .failed && view.at(11, nil, .sound) == .trusted)
+        view.at(20, .down, .missing)
+        #expect(view.at(30, .alive) == .failed && view.at(32, nil, .incomplete) == .failed)
+        #expect(view.at(39, nil, .incomplete) == .failed && view.at(40) == .trusted && !view.tracker.needsClock)
+        #expect(view.at(50, .left) == .trusted && view.at(64, .alive) == .trusted && view.at(66) == .trusted)
     }
 
-    @Test("standings: a process that is replaced unnoticed stays trusted, until it says that its results are stale")
-    func replaced() {
+    @Test("standings: named failures leave the host trusted, and are withdrawn when their rows have arrived")
+    func failures() {
         let view = View()
-        #expect(view.at(1, .alive, .missing) == .trusted && view.at(2, nil, .pending) == .doubted(.restart))
-        #expect(view.at(16) == .doubted(.restart) && view.at(17) == .unknown(.restart))
+        var named = CheckEvidence.unpublished
+        named.failures = [7]
+        #expect(view.at(1, nil, .init(checks: named)) == .trusted && view.at(900) == .trusted)
+        view.at(901, nil, .incomplete)
+        #expect(view.hosts[Self.peer]?.failures == [7] && view.tracker.failingMembers == [Self.peer])
+        #expect(view.at(902, nil, .sound) == .trusted && view.hosts[Self.peer]?.failures == [] && view.tracker.failingMembers == [])
     }
 
-    @Test("standings: a host that cannot store its results is doubted, then unknown, and trusted once they have arrived")
-    func disk() {
-        let view = View()
-        #expect(view.at(10, nil, .unpublished) == .doubted(.disk) && view.at(309, nil, .unpublished) == .doubted(.disk))
-        #expect(view.at(310) == .unknown(.disk) && view.at(311, nil, .pending) == .unknown(.disk))
-        #expect(view.at(312, nil, .sound) == .trusted)
-        // After a failure it has no last known instances.
-        #expect(view.at(320, .down) == .failed && view.at(330, .alive, .unpublished) == .failed && view.at(345) == .unknown(.disk))
-        #expect(view.at(350, .left) == .gone)
+    @Test("standings: with failures that are not named, or were known before a restart, only the last known health is left")
+    func unnamedFailures() {
+        let (view, restarted) = (View(), View(failing: [Self.peer]))
+        #expect(view.at(1, nil, .init(checks: .unpublished)) == .lastKnown && view.at(2, nil, .incomplete) == .lastKnown)
+        #expect(view.at(3, nil, .sound) == .trusted)
+        #expect(restarted.at(1, .alive) == .lastKnown && restarted.at(2, nil, .sound) == .trusted)
     }
 
-    @Test("standings: a doubt about a disk outlasts a restart of this node, and its time runs on")
-    func diskAfterRestart() {
-        let before = View()
-        before.at(10, nil, .unpublished)
-        let bytes = before.tracker.diskDoubts.bytes(now: .zero + .seconds(10), wall: 1_000_000)
-        func restarted(wall: Int64) -> View { View(doubts: DiskDoubts(bytes: bytes, now: .zero, wall: wall, limit: .seconds(300))) }
-        let (soon, late, setBack) = (restarted(wall: 1_100_000), restarted(wall: 2_000_000), restarted(wall: 0))
-        #expect(soon.at(0, .suspect) == .doubted(.disk) && soon.at(199, .alive) == .doubted(.disk) && soon.at(200) == .unknown(.disk))
-        #expect(late.at(0) == .unknown(.disk) && late.at(1, nil, .unpublished) == .unknown(.disk))
-        #expect(setBack.at(299) == .doubted(.disk) && setBack.at(300) == .unknown(.disk))
-        #expect(late.at(2, nil, .sound) == .trusted && late.tracker.diskDoubts == DiskDoubts())
-    }
-
-    @Test("standings: a member that is lost in an isolation is doubted, then unknown, and then failed")
+    @Test("standings: a member that is lost in an isolation is last known, then unknown, and then failed")
     func isolation() {
         let (view, unserved) = (View(), View(nil))
         view.facts.lostMembers = [Self.peer]
-        #expect(view.at(1, .down) == .doubted(.isolation))
-        #expect(view.at(2, .alive, .missing) == .doubted(.restart) && view.at(3, .down) == .doubted(.isolation))
+        #expect(view.at(1, .down) == .lastKnown)
+        #expect(view.at(2, .alive, .missing) == .lastKnown && view.at(3, .down) == .lastKnown)
         view.facts.servesLastKnown = false
-        #expect(view.at(301) == .unknown(.isolation))
+        #expect(view.at(301) == .unknown)
         view.facts.lostMembers = []
         #expect(view.at(601) == .failed)
         unserved.facts.lostMembers = [Self.peer]
-        #expect(unserved.at(1, .alive, .missing) == .failed && unserved.at(2, .down) == .unknown(.isolation))
+        #expect(unserved.at(1, .alive, .missing) == .failed && unserved.at(2, .down) == .unknown)
     }
 
     @Test(
@@ -136,42 +140,30 @@ import Testing
         view.facts.lostMembers = [Self.peer]
         view.at(1, .down)
         let standing = view.show(MemberChanges(forgotten: [Self.peer]), at: 31, isRemoved: isRemoved)
-        #expect(standing == (isEphemeral && !isRemoved ? .doubted(.isolation) : nil))
+        #expect(standing == (isEphemeral && !isRemoved ? .lastKnown : nil))
         view.facts.lostMembers = []
         #expect(view.at(40) == nil)
     }
 
-    @Test("standings: a copy that stays out of date puts the other hosts in doubt, but not this one")
-    func staleCopy() {
-        let view = View()
-        view.show(MemberChanges(rows: [Self.row(Self.own, .alive)]), at: 0)
-        view.tracker.take(OwnChecks(.current(version: 0)), now: .zero)
-        view.facts.staleSince = .zero
-        #expect(view.at(9) == .trusted && view.at(10) == .doubted(.staleCopy) && view.tracker.needsClock)
-        #expect(view.at(309) == .doubted(.staleCopy) && view.at(310) == .unknown(.staleCopy) && !view.tracker.needsClock)
-        #expect(view.hosts[Self.own]?.standing == .trusted)
-        view.facts.staleSince = nil
-        #expect(view.at(311) == .trusted)
-    }
-
-    @Test("standings: catching up does not end the doubt about a member that only the previous run knew")
-    func unheard() {
+    @Test("standings: a member that stays unheard after a start, and all members in a silence, are last known")
+    func silence() {
         let view = View(.suspect)
-        view.facts.staleSince = .zero
-        #expect(view.at(9) == .trusted && view.at(10) == .doubted(.staleCopy))
-        view.facts.staleSince = nil
-        #expect(view.at(20) == .doubted(.staleCopy) && view.at(21, .alive) == .trusted)
+        #expect(view.at(9) == .trusted && view.at(10) == .lastKnown && view.at(21, .alive) == .trusted)
+        view.facts.isSilent = true
+        #expect(view.at(40) == .lastKnown)
+        view.facts.isSilent = false
+        #expect(view.at(41) == .trusted)
     }
 
     @Test("standings: after this node's start, earlier departures keep their time, and present members need no evidence")
     func start() {
         let left = View(.left)
-        #expect(left.at(14) == .doubted(.restart) && left.at(15) == .gone && View(.down).at(0) == .failed)
+        #expect(left.at(14) == .trusted && left.at(15) == .gone && View(.down).at(0) == .failed)
         let joining = View(nil)
         joining.facts.isWatching = false
         #expect(joining.at(1, .alive, .missing) == .trusted && joining.at(2, nil, .pending) == .trusted)
         joining.facts.isWatching = true
-        #expect(joining.at(3) == .doubted(.restart))
+        #expect(joining.at(3) == .trusted && joining.at(18) == .failed)
     }
 
     @Test("standings: a member that the previous run saw absent needs evidence, even before this node has caught up")
@@ -189,10 +181,26 @@ import Testing
             view.show(MemberChanges(rows: [Self.row(Self.own, .alive)]), at: 0)
             return view.hosts[Self.own]
         }
-        #expect(own(nil)?.standing == .unknown(.restart) && own(OwnChecks(.verifying))?.standing == .unknown(.restart))
+        #expect(own(nil)?.standing == .unknown && own(OwnChecks(.verifying))?.standing == .unknown)
         let unstored = ["up": OwnChecks.Result(status: "critical", output: "refused")]
         let host = own(OwnChecks(.unpublished, unstored: unstored))
         #expect(host?.standing == .trusted && host?.unstored == unstored)
+    }
+
+    @Test("awaited changes: one that is missing for 10 seconds is overdue, although later ones arrive")
+    func awaitedChanges() {
+        var (awaited, applied) = (AwaitedChanges(), Set<UInt64>())
+        func overdue(at second: Int, announced version: UInt64, isChange: Bool = true) -> Bool {
+            var evidence = CheckEvidence.current(version: version)
+            evidence.isChange = isChange
+            awaited.review(Self.row(Self.peer, .alive).record, evidence, now: .zero + .seconds(second), isApplied: applied.contains)
+            return !awaited.overdue(at: .zero + .seconds(second)).isEmpty
+        }
+        #expect(!overdue(at: 0, announced: 1, isChange: false) && !overdue(at: 20, announced: 2))
+        applied = [3]
+        #expect(!overdue(at: 29, announced: 3) && overdue(at: 30, announced: 3))
+        applied = [2, 3]
+        #expect(!overdue(at: 31, announced: 3) && awaited.isEmpty)
     }
 
     @Test(
@@ -221,4 +229,9 @@ import Testing
         }
         #expect(behind == [12, 13, 14])
     }
+}
+
+extension StandingTracker.Evidence {
+    fileprivate static let (sound, missing, pending) = (Self(checks: .current(version: 1)), Self(), Self(checks: .verifying))
+    fileprivate static let incomplete = Self(checks: .current(version: 1), hasArrived: false)
 }

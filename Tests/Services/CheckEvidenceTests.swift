@@ -43,11 +43,12 @@ import Testing
             #expect(evidence(host) == .current(version: 0))
             host.tables.isBroken = true
             await #expect(throws: RegistryError.self) { try await host.registry.report("up", Self.critical) }
-            #expect(
-                host.reported.withLock { $0 } == OwnChecks(.unpublished, unstored: ["up": .init(status: "critical", output: "refused")]))
+            var named = CheckEvidence.unpublished
+            named.failures = [CheckEvidence.tag(ofCheck: "up", status: "critical")]
+            #expect(host.reported.withLock { $0 } == OwnChecks(named, unstored: ["up": .init(status: "critical", output: "refused")]))
             host.tables.isBroken = false
             let deadline = Instant.now + .seconds(60)
-            while evidence(host) == .unpublished, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
+            while evidence(host)?.state == .unpublished, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
             let version = try #require(UInt64(try host.version()))
             #expect(try status(host) == "critical" && host.reported.withLock { $0 } == OwnChecks(.current(version: version)))
         }

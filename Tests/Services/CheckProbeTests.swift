@@ -140,24 +140,4 @@ import Testing
             #expect(result.status == .critical && result.output.contains(reason), "\(result.output)")
         }
     }
-
-    @Test("checks: an alias says what the checks of the other service say")
-    func aliases() async throws {
-        func found(_ rows: [[String]], _ json: String = #""AliasService":"web""#) async throws -> CheckResult {
-            var backend = ScriptedBackend()
-            let values = rows.map { row in row.map { Value.text(Array($0.utf8)) } }
-            backend.onQuery = { (_, _) async throws(StoreError) in ScriptedBackend.rows(columns: ["a", "b", "c", "d"], values) }
-            return try await look(json, backend: backend)
-        }
-        let (web, bad) = (["service", "", "", ""], ["check", "critical", "port", "refused"])
-        #expect(try await found([]) == CheckResult(.critical, "the host here has no service with the id web"))
-        #expect(try await found([web]) == CheckResult(.passing, "No checks found."))
-        #expect(try await found([web, ["check", "passing", "a", ""]]) == CheckResult(.passing, "All checks passing."))
-        let failing = try await found([web, ["check", "warning", "a", ""], bad])
-        #expect(failing == CheckResult(.critical, "Aliased check \"port\" failing: refused"))
-        let there = #""AliasNode":"there""#
-        #expect(try await found([], there).output == "no host has the name there")
-        #expect(try await found([["host", "down", "", ""]], there).output == "the host there is down")
-        #expect(try await found([["host", "alive", "", ""]], there).status == .passing)
-    }
 }

@@ -350,31 +350,4 @@ import Testing
             #expect(try host.tables.texts("SELECT id FROM consul_services") == [["web"]])
         }
     }
-
-    @Test("aliases: hosts are found in any letter case, and tables that a schema file lacks are made")
-    func aliases() async throws {
-        try await withDefinitions { path in
-            let host = try RegisteredHost(path: path, hasTables: false)
-            let some = ServiceTables.schema.prefix(upTo: try #require(ServiceTables.schema.range(of: "-- For hosts on which")).lowerBound)
-            _ = try host.tables.apply([.init(path: "own.sql", text: String(some))])
-            _ = try host.tables.transact([
-                Statement("INSERT INTO consul_services (node, id) VALUES ('DB-1', 'db')"),
-                Statement("INSERT INTO consul_checks (node, id, service_id, status, name) VALUES ('DB-1', 'c', 'db', 'warning', 'disk')"),
-            ])
-            func look(_ json: String) async throws -> CheckResult? {
-                let check = try CheckDefinition(try JSONValue(json: Array("{\"Name\":\"c\",\"AliasService\":\"db\",\(json)}".utf8)))
-                return await host.registry.backend.probe(check)
-            }
-            #expect(try await look(#""AliasNode":"db-1""#)?.output == "no host has the name db-1")
-            _ = try host.tables.transact([Statement("INSERT INTO consul_nodes (node) VALUES ('DB-1')")])
-            #expect(try await look(#""AliasNode":"db-1""#) == CheckResult(.warning, "Aliased check \"disk\" failing: "))
-            _ = try host.tables.transact([Statement("INSERT INTO consul_services (node, id) VALUES ('h', 'db')")])
-            #expect(try await look(#""AliasNode":"H""#) == CheckResult(.passing, "No checks found."))
-            // Each sidecar has one, which looks once a second: what it reads must not grow with the cluster.
-            var question = CheckAlias(host: nil, service: "db").question(own: "h", id: "c")
-            question.sql = "EXPLAIN QUERY PLAN \(question.sql)"
-            let plan = try host.tables.rows(question).map { $0[3].name }
-            #expect(plan.contains { $0.contains("consul_nodes") } && !plan.contains { $0.hasPrefix("SCAN consul_nodes") }, "\(plan)")
-        }
-    }
 }

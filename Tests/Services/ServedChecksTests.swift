@@ -24,19 +24,21 @@ import Testing
         [.text(node), .text(name), .text(name), .text(name), .text(""), .text(status), .text(""), .integer(1), .text("patina")]
     }
 
-    private static func host(_ name: String, _ actor: ActorID, _ standing: HostStanding) -> ServiceHost {
+    private static func host(_ name: String, _ actor: ActorID, _ standing: HostStanding, _ state: Member.State = .alive) -> ServiceHost {
         let record = MemberRecord(actor: actor, address: Address(ipv4: 1, port: 1), generation: 1)
-        return ServiceHost(record: record, name: name, state: .alive, since: .zero, standing: standing)
+        return ServiceHost(record: record, name: name, state: state, since: .zero, standing: standing)
     }
 
     /// Host `a` has the only `db`, and shares `web` with the trusted host `b`.
-    private func fill(_ standing: HostStanding) {
+    private func fill(_ standing: HostStanding, _ state: Member.State = .alive, failures: Set<UInt32> = []) {
         var update = CatalogueUpdate(isComplete: true, knowsMembers: true)
         for (node, name) in [("a", "db"), ("a", "web"), ("b", "web")] {
             update.set(Self.service(node, name), of: .services)
             update.set(Self.check(node, name, "passing"), of: .checks)
         }
-        update.setMembers([Self.host("a", ActorID(high: 1, low: 1), standing), Self.host("b", ActorID(high: 1, low: 2), .trusted)])
+        var host = Self.host("a", ActorID(high: 1, low: 1), standing, state)
+        host.failures = failures
+        update.setMembers([host, Self.host("b", ActorID(high: 1, low: 2), .trusted)])
         catalogue.apply(update)
         catalogue.loaded()
     }
@@ -47,7 +49,7 @@ import Testing
 
     @Test("served checks: a doubted host passes only for the instances that have no healthy alternative")
     func doubted() {
-        fill(.doubted(.restart))
+        fill(.lastKnown, .down)
         #expect(failing() == ["a/_doubted:web"] && failing(on: "A") == failing() && failing(on: "b") == [])
         // A change at another host changes this one's list.
         let index = catalogue.index(of: .nodeChecks("a"))
@@ -57,18 +59,53 @@ import Testing
         #expect(failing() == ["b/web"] && catalogue.index(of: .nodeChecks("a")) > index)
     }
 
-    @Test(
-        "served checks: unknown health fails a list only if this node is the cause (doubt)",
-        arguments: [.isolation, .staleCopy, .restart, .disk] as [HostStanding.Doubt])
-    func unknown(doubt: HostStanding.Doubt) {
-        fill(.unknown(doubt))
-        #expect(failing() == (doubt == .isolation || doubt == .staleCopy ? nil : ["a/serfHealth"]) && failing(on: "b") == [])
+    @Test("served checks: unknown health fails the list only in an isolation (state)", arguments: [Member.State.down, .alive])
+    func unknown(state: Member.State) {
+        fill(.unknown, state)
+        #expect(failing() == (state == .down ? nil : ["a/serfHealth"]) && failing(on: "b") == [])
         let source = InstanceRows(catalogue, onlyPassing: false, requested: {})
         func healthy(_ service: String?) -> [String]? {
             (try? source.rows(of: service, tag: nil, mayWait: false))?.filter { $0[8] == .integer(1) }.map { $0[0].name }
         }
-        // Only a full disk can last, so it must not fail the rows of all services.
-        #expect(healthy("db") == nil && healthy("web") == ["b"] && healthy(nil) == (doubt == .disk ? ["b"] : nil))
+        #expect(healthy("db") == nil && healthy("web") == ["b"] && healthy(nil) == nil)
+    }
+
+    @Test("served checks: a failure that its host could not store takes out only its instance, and wakes its watchers")
+    func namedFailure() {
+        fill(.trusted)
+        let topics: [CatalogueTopic] = [.health("db"), .serviceChecks("db"), .checks]
+        let before = topics.map(catalogue.index)
+        fill(.trusted, failures: [CheckEvidence.tag(ofCheck: "db", status: "critical")])
+        #expect(failing() == ["a/db"] && catalogue.service("db")?.instances.map(\.health) == [.critical])
+        #expect(zip(topics.map(catalogue.index), before).allSatisfy(>))
+    }
+
+    @Test("aliases: an alias has the health that the catalog gives its target, even if the host has a row in consul_nodes")
+    func aliases() {
+        func result(_ host: String?, _ service: String, id: String = "alias") -> CheckResult? {
+            CheckAlias(id: id, host: host, service: service, own: "b").result(from: catalogue)
+        }
+        #expect(result("a", "db") == nil)
+        fill(.trusted, .left)
+        #expect(result("A", "db") == CheckResult(.passing, "All checks passing.") && result("a", "")?.output == "No checks found.")
+        #expect(result("c", "db") == CheckResult(.critical, "no host has the name c"))
+        #expect(result(nil, "db") == CheckResult(.critical, "the host b has no service with the id db"))
+        #expect(result("B", "web", id: "web") == CheckResult(.passing, "No checks found."))
+        fill(.trusted, failures: [CheckEvidence.tag(ofCheck: "db", status: "warning")])
+        #expect(result("a", "db")?.status == .warning)
+        fill(.lastKnown, .down)
+        #expect(result("a", "db")?.status == .passing && result("a", "web") == nil)
+        fill(.failed, .down)
+        catalogue.update { $0.setRecord("a", .init(address: "", meta: [MetaEntry("rack", "r1")])) }
+        #expect(result("a", "db") == CheckResult(.critical, "the host a is down"))
+    }
+
+    @Test("indexes: the list of services changes with a host's metadata, by which it can be selected")
+    func hostMetadata() {
+        fill(.trusted)
+        let before = catalogue.index(of: .services)
+        catalogue.update { $0.setRecord("a", .init(address: "", meta: [MetaEntry("env", "prod")])) }
+        #expect(catalogue.index(of: .services) > before)
     }
 
     @Test("served checks: a copy that is out of date gives the healthy instances that it has, and no empty answer")

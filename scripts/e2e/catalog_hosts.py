@@ -180,9 +180,9 @@ def test_out_of_date(workspace: Workspace) -> None:
 
 
 def test_listed_health(workspace: Workspace) -> None:
-    """`patina service list` agrees with DNS about a host that is restarting, and about one whose health is unknown."""
+    """`patina service list` agrees with DNS about a host that is restarting, and about one that cannot store a failed check."""
     one = Finder(workspace, "one")
-    one.configure("gossip", "restart_secs = 3600", "isolation_last_known_secs = 0")
+    one.configure("gossip", "restart_secs = 3600")
     two, three = Finder(workspace, "two", [one]), Finder(workspace, "three", [one])
     refused = three.refusing()
     start(one, two, three)
@@ -195,6 +195,6 @@ def test_listed_health(workspace: Workspace) -> None:
     wait_for_rows(one, "SELECT state FROM __patina_members WHERE host = 'two'", [["left"]])
     refused.write_text("q")
     three.cli("service", "report", "web", "critical", expect=1)
-    wait_for_health(one, [("api", "passing"), ("other", "unknown"), ("web", "unknown")])
-    check_equal([one.dig(f"{name}.service.consul") for name in ("api", "other", "web")], [["127.0.0.1"], [], []], "the answers of DNS")
+    wait_for_health(one, [("api", "passing"), ("other", "passing"), ("web", "critical")])
+    check_equal([one.dig(f"{name}.service.consul") for name in ("api", "other", "web")], [["127.0.0.1"]] * 2 + [[]], "the answers of DNS")
     refused.write_text("")

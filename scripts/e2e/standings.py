@@ -3,6 +3,7 @@
 import contextlib
 import http.server
 import signal
+import socket
 import sqlite3
 import threading
 import time
@@ -13,7 +14,7 @@ from availability import SERVICE_TEMPLATE, DiscoveryAgent
 from path import Path
 from registrars import put, register
 from services import Finder
-from support import Answer, Client, Failure, Workspace, check, check_equal, wait_until
+from support import Answer, Client, Failure, Workspace, check, check_equal, run, wait_until
 
 # The sorted hosts of a service's healthy instances, or ERROR.
 Hosts = list[str] | str
@@ -134,6 +135,10 @@ def has_leader(agent: Finder) -> bool:
     return {name.lower(): value for name, value in get(agent, "catalog/nodes").headers.items()}["x-consul-knownleader"] == "true"
 
 
+def problems(agent: Finder) -> str:
+    return str(agent.client().request("GET", "/v1/status").json["problems"])
+
+
 def wait_until_ready(agent: Finder) -> None:
     wait_until(lambda: agent.client().request("GET", "/v1/ready").status == 200, PATIENCE, f"{agent.name} is ready\n{agent.log_end()}")
 
@@ -160,7 +165,7 @@ def start(workspace: Workspace, agents: list[Finder]) -> None:
 
 
 def check_unwritable_host(workspace: Workspace, agents: list[Finder], fault: contextlib.AbstractContextManager[object]) -> None:
-    """The third agent cannot write during the fault. The second one has a short `isolation_last_known_secs`."""
+    """The third agent cannot write during the fault."""
     one, two, three = agents
     start(workspace, agents)
     backend = Backend()
@@ -177,17 +182,19 @@ def check_unwritable_host(workspace: Workspace, agents: list[Finder], fault: con
         for agent in agents:
             wait_for(agent, "web", ["two"])
         check_equal(from_checks(one, "web"), ["two"], "the healthy instances in the list of checks")
-        check_equal(from_checks(one, "db"), ["three"], "the last known instance in the list of checks")
-        wait_for(two, "db", ERROR)
+        check_equal(from_checks(one, "db"), ["three"], "the instance whose check passes")
+        check_serves(two, "db", ["three"])
         check_equal(three.ask("agent/checks")[0]["service:web"]["Status"], "critical", "the check at its own agent")
         check_equal(get(three, "agent/health/service/name/web").status, 503, "the instance at its own agent")
         check_equal(put(three, "agent/check/fail/service:job")[0], 500, "a status that was not stored")
         wait_until(lambda: from_api(three, "job") in ([], ERROR), PATIENCE, "three drops the instance whose status it could not store")
+        wait_for(one, "job", [])
 
         register(one, {"Name": "late"})
         check_equal(put(one, "kv/late", "value")[0], 200, "a key")
         wait_until(lambda: not has_leader(three), PATIENCE, f"three reports that its copy is out of date\n{three.log_end()}")
         check_serves(three, "late", ERROR)
+        wait_until(lambda: "change of health on one has not arrived" in problems(three), PATIENCE, "three names the host that it misses")
         check_equal(get(three, "kv/late").status, 500, "a key that three could not store")
         check_serves(three, "db", ["three"])
         two.kill()
@@ -196,14 +203,13 @@ def check_unwritable_host(workspace: Workspace, agents: list[Finder], fault: con
     for agent in (one, three):
         for service, expected in (("late", ["one"]), ("job", []), ("web", []), ("db", ["three"])):
             wait_for(agent, service, expected)
-    # Only the instance of a trusted host is served beside another one.
     register(one, {"Name": "db"})
     wait_for(one, "db", ["one", "three"])
 
 
 def test_full_disk(workspace: Workspace) -> None:
-    """Peers avoid a host that cannot store a failed check. The host answers from memory, and gives errors for what it may have missed."""
-    agents = hosts(workspace, one="", two="isolation_last_known_secs = 1", three="")
+    """Peers drop only the instances whose failed checks a host cannot store. It answers from memory, and gives errors for what it may have missed."""
+    agents = hosts(workspace, one="", two="", three="")
     refused = agents[2].refusing()
 
     @contextlib.contextmanager
@@ -237,7 +243,7 @@ def test_restart_keeps_doubt(workspace: Workspace) -> None:
 
 def test_held_write_lock(workspace: Workspace) -> None:
     """The same holds while another program has the write lock of the database."""
-    agents = hosts(workspace, one="", two="isolation_last_known_secs = 1", three="")
+    agents = hosts(workspace, one="", two="", three="")
 
     @contextlib.contextmanager
     def held_lock() -> Iterator[None]:
@@ -267,13 +273,15 @@ def test_template_on_full_disk(workspace: Workspace) -> None:
 
 
 def test_graceful_restart(workspace: Workspace) -> None:
-    """The only instance of a service is served throughout a restart of its agent. If the agent stays away, it drops out."""
+    """An instance is served throughout a restart of its agent, whatever selects it. If the agent stays away, it drops out."""
     agents = patient, impatient, host = hosts(workspace, patient="restart_secs = 600", impatient="restart_secs = 1", host="")
     start(workspace, agents)
     with Backend() as backend:
         register(host, {"Name": "db", "Check": {"HTTP": backend.url, "Interval": "1s"}})
         for agent in (patient, host):
-            register(agent, {"Name": "web"})
+            register(agent, {"Name": "web", "Tags": [agent.name]})
+        register(patient, {"Name": "app", "Check": {"AliasNode": "host", "AliasService": "db"}})
+        wait_for(patient, "app", ["patient"])
         for agent in agents:
             wait_for(agent, "db", ["host"])
             wait_for(agent, "web", ["host", "patient"])
@@ -281,11 +289,13 @@ def test_graceful_restart(workspace: Workspace) -> None:
         def serves_db() -> None:
             check_serves(patient, "db", ["host"])
             check_equal(from_checks(patient, "db"), ["host"], "the instance in the list of checks")
+            check_serves(patient, "web", ["host", "patient"])
+            check_serves(patient, "app", ["patient"])
+            check_equal(len(get(patient, "health/service/web?passing&filter=host+in+Service.Tags").json), 1, "the filtered instances")
 
         with always(serves_db):
             host.terminate()
-            # A service with another instance does not need the doubted one.
-            wait_for(patient, "web", ["patient"])
+            wait_for_state(patient, host, "left")
             wait_for(impatient, "db", [])
             check_equal(impatient.ask("catalog/service/db")[0], [], "the catalog after gossip.restart_secs")
             host.start()
@@ -293,6 +303,53 @@ def test_graceful_restart(workspace: Workspace) -> None:
                 wait_for(patient, "web", ["host", "patient"])
                 for agent in agents:
                     wait_for(agent, "db", ["host"])
+
+
+def test_leave(workspace: Workspace) -> None:
+    """The instances of an agent that was told to leave, or whose own restart_secs is 0, drop out when it stops. They return with it."""
+    agents = observer, command, api, brief = hosts(workspace, observer="restart_secs = 600", command="", api="", brief="restart_secs = 0")
+    start(workspace, agents)
+    for agent in agents[1:]:
+        register(agent, {"Name": "web"})
+    wait_for(observer, "web", ["api", "brief", "command"])
+    command.cli("leave")
+    wait_for(observer, "web", ["api", "brief"])
+    check_equal(put(api, "agent/leave")[0], 200, "agent/leave")
+    wait_for(observer, "web", ["brief"])
+    brief.terminate()
+    wait_for(observer, "web", [])
+    check_equal([agent.started_process.wait(PATIENCE) for agent in (command, api)], [0, 0], "the exit codes")
+    command.start()
+    wait_for(observer, "web", ["command"])
+
+
+def test_start_loop(workspace: Workspace) -> None:
+    """An agent that keeps failing to start does not keep its instances served."""
+    agents = observer, host = hosts(workspace, observer="restart_secs = 5", host="")
+    start(workspace, agents)
+    register(host, {"Name": "db", "Check": LASTING_TTL})
+    wait_for(observer, "db", ["host"])
+    host.terminate()
+
+    def has_dropped_out() -> bool:
+        run([workspace.patina, "agent", "--config", host.configuration], expect=1)
+        return from_api(observer, "db") == []
+
+    with socket.create_server(("127.0.0.1", host.consul_port)):
+        wait_until(has_dropped_out, PATIENCE, "the instance drops out", pause=0.5)
+        check(has_dropped_out(), "another attempt brings the instance back")
+
+
+def test_alias_of_dead_host(workspace: Workspace) -> None:
+    """An alias fails with its target's host, although that has a row in consul_nodes."""
+    agents = one, two = hosts(workspace, one="", two="")
+    two.configure("consul", 'node_meta = { rack = "r1" }')
+    start(workspace, agents)
+    register(two, {"Name": "db"})
+    register(one, {"Name": "app", "Check": {"AliasNode": "two", "AliasService": "db"}})
+    wait_for(one, "app", ["one"])
+    two.kill()
+    wait_for(one, "app", [])
 
 
 def test_isolation_from_ephemeral_host(workspace: Workspace) -> None:

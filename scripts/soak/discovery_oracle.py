@@ -3,8 +3,8 @@
 1. An instance is served if its checks have passed, and its host has been reachable, for the bound.
 2. It is not served once its checks have failed, or its host has been unreachable, for the bound.
 
-The exception is a doubted host: one that has a full disk, has stopped gracefully, or was lost in an isolation. For a stated time, its last
-known instances are served if the answer would otherwise be empty. An agent may give an error only if it cannot know.
+The instances of an agent that has stopped gracefully are served for a stated time. So are the last known ones of a host that was lost in an
+isolation, if the answer would otherwise be empty. An agent may give an error only because of its own condition.
 
 An agent cannot learn anything while it is stopped, so the bound of the second rule does not count that time. When it starts, it has to hear
 again which hosts have a full disk.
@@ -119,10 +119,12 @@ class Expectation:
         # The agent must know what has been so since this time.
         self.horizon = self.before([fault for fault in self.faults if fault.stops(agent)])
         live = [instance for instance in self.instances if instance.passes(began - BOUND, ended)]
+        outlasted = {instance.port: self.outlasted_fault(instance) for instance in live}
         self.required = {instance.port for instance in live if not self.troubles(instance.host, began - BOUND)}
+        self.required |= {port for port, fault in outlasted.items() if fault and agent not in fault.hosts}
         # These may be omitted, but not from an answer that is then empty.
-        self.protected = {instance.port for instance in live if self.is_protected(instance)}
-        self.allowed = {instance.port for instance in self.instances if self.may_be_live(instance)}
+        self.protected = {port for port, fault in outlasted.items() if fault}
+        self.allowed = {instance.port for instance in self.instances if self.may_be_live(instance) or self.may_be_restarting(instance)}
 
     def before(self, faults: list[Fault]) -> float:
         """The start of the latest period of the bound's length in which none of the faults held."""
@@ -144,22 +146,28 @@ class Expectation:
             since = self.before([*disks, *(fault for fault in self.faults if fault.stops(self.agent))])
         return instance.may_pass(since, self.ended) and not self.was_lost(instance.host, self.horizon, self.ended)
 
-    def is_protected(self, instance: Instance) -> bool:
-        """Whether the instance was required until a single fault put its host in doubt, and the stated time has not passed."""
+    def may_be_restarting(self, instance: Instance) -> bool:
+        return any(
+            fault.kind is Kind.STOP and fault.stops(instance.host) and instance.may_pass(fault.span.began - BOUND, self.ended)
+            and self.horizon + BOUND - HEARING_TIME <= fault.span.established + RESTART_TIME and self.horizon <= fault.span.ended
+            for fault in self.faults)
+
+    def outlasted_fault(self, instance: Instance) -> Fault | None:
+        """The single fault since the instance was required, if the instance must outlast it and the stated time has not passed."""
         troubles = self.troubles(instance.host, self.began - BOUND)
         if len(troubles) != 1:
-            return False
+            return None
         (fault,) = troubles
         since = fault.span.began - BOUND
         if not instance.passes(since, self.ended) or self.troubles(instance.host, since) != [fault]:
-            return False
+            return None
         age = self.ended - fault.span.began
         if fault.kind is Kind.STOP:
-            return not fault.stops(self.agent) and age < RESTART_TIME
+            return fault if not fault.stops(self.agent) and age < RESTART_TIME else None
         if fault.kind is Kind.PARTITION:
             lost = [host for host in self.history.hosts if host != self.agent and self.troubles(host, since) == [fault]]
-            return fault.hosts == {self.agent} and len(lost) >= 2 and age < self.history.last_known_time
-        return fault.kind is Kind.FULL_DISK and age < self.history.last_known_time
+            return fault if fault.hosts == {self.agent} and len(lost) >= 2 and age < self.history.last_known_time else None
+        return fault if fault.kind is Kind.FULL_DISK else None
 
     def isolating_faults(self) -> list[Fault]:
         """The recent faults that may have left the agent with at most one peer. Empty if it has kept more."""
@@ -174,23 +182,18 @@ class Expectation:
                 found += active
         return found
 
+    def has_full_disk(self) -> bool:
+        """Such an agent serves what it has."""
+        return any(fault.kind is Kind.FULL_DISK and self.agent in fault.hosts and self.horizon <= fault.span.ended for fault in self.faults)
+
     def is_last_known(self, instance: Instance) -> bool:
         """Whether the exception covers the instance. Each stated time counts from when the agent learns of the fault."""
         host, stated = instance.host, self.history.last_known_time
         hiding = [fault for fault in self.faults if fault.affects(self.agent, host)]
         if host == self.agent or not instance.may_pass(self.before(hiding), self.ended):
             return False
-        # A full disk causes doubt only once a write fails, which may be the result of this instance's check.
-        failed_at = max((span.ended for span in instance.passing if span.ended < self.ended), default=-math.inf)
-        for fault in hiding:
-            if fault.kind is Kind.STOP and fault.stops(host):
-                until = fault.span.established + RESTART_TIME
-            elif fault.kind is Kind.FULL_DISK and not self.was_lost(host, self.horizon, self.ended):
-                until = max(fault.span.established, failed_at) + stated
-            else:
-                continue
-            if self.horizon <= min(until, fault.span.ended):
-                return True
+        if self.has_full_disk() and not self.was_lost(host, self.horizon, self.ended):
+            return True
         # An agent that starts in an isolation learns of it only then. A host that was lost well before an isolation does not come back.
         started_at = max((fault.span.ended for fault in hiding if fault.stops(self.agent)), default=-math.inf)
         return any(
@@ -204,9 +207,7 @@ class Expectation:
             return False
         since = self.began - BOUND
         own = any(self.agent in fault.hosts and fault.span.ended >= since for fault in self.faults if fault.kind is not Kind.PARTITION)
-        hosts = {instance.host for instance in self.instances}
-        disks = any(fault.hosts & hosts and fault.span.ended >= since for fault in self.faults if fault.kind is Kind.FULL_DISK)
-        return own or disks or bool(self.isolating_faults())
+        return own or bool(self.isolating_faults())
 
     def violation(self, ports: frozenset[int] | None) -> str | None:
         if ports is None:
@@ -216,7 +217,7 @@ class Expectation:
         if self.protected and not ports:
             return f"gave an empty answer in place of the last known instances {sorted(self.protected)}"
         dead = ports - self.allowed
-        if not self.required:
+        if not self.required or self.has_full_disk():
             dead -= {instance.port for instance in self.instances if instance.port in dead and self.is_last_known(instance)}
         return f"served the dead instances {sorted(dead)}" if dead else None
 

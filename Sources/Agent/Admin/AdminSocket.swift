@@ -191,6 +191,10 @@ public final class AdminSocket: Sendable {
                     for response in service.reloadTokensAlone() { try connection.send(response.json(includesCode: wantsCodes)) }
                     continue
                 }
+                if LeaveRequest.isAsked(by: frame) {
+                    for response in waitFor(service.leave) { try connection.send(response.json(includesCode: wantsCodes)) }
+                    continue
+                }
                 if let content = ClusterTokenRequest.content(of: frame) {
                     let responses = waitFor { [service] in
                         await service.tokenEditor.answer(content, at: service.backend, tokens: service.tokens)

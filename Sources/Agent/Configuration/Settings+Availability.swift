@@ -15,18 +15,14 @@ extension Settings {
             if let seconds = try reader.duration(key, in: 0...86_400) { new.availability.writeDelay = .seconds(seconds) }
         },
         isolationTime("window", 30, from: 1, "within which a node must lose most members to count as isolated") { $0.isolationWindow = $1 },
-        isolationTime(
-            "last_known", 300, from: 0, "for which a node serves the last known instances of hosts that are cut off or have a full disk"
-        ) {
-            $0.lastKnownTime = $1
-        },
+        isolationTime("last_known", 300, from: 0, "for which an isolated node serves the last known instances") { $0.lastKnownTime = $1 },
         isolationTime("error", 300, from: 0, "for which it then returns errors, before it accepts the loss") { $0.errorTime = $1 },
         Setting(
             "gossip.restart_secs", ours: true, "15",
-            "seconds for which this node serves the [last instances](../guides/availability.md#doubted-hosts) of a host that has stopped "
-                + "gracefully, 1 to 86400"
+            "seconds for which this node serves the instances of a [stopped agent](../guides/availability.md#stopped-agents), 0 to 86400. "
+                + "With 0, its own drop out everywhere when it stops"
         ) { (reader, key, new) throws(ConfigurationError) in
-            if let seconds = try reader.duration(key, in: 1...86_400) { new.availability.restartTime = .seconds(seconds) }
+            if let seconds = try reader.duration(key, in: 0...86_400) { new.availability.restartTime = .seconds(seconds) }
         },
         Setting(
             "gossip.ephemeral", ours: true, "false",

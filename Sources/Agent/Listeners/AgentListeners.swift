@@ -39,14 +39,17 @@ struct AgentListeners: Sendable {
     private let certificates: CertificateMonitor
     private let tokenMonitor: TokenMonitor?
     private let templates: Monitor<AgentTemplates?>
+    private let reports: CheckReports
 
     var tokens: TokenRegistry? { context.tokens }
     var registry: ServiceRegistry { context.registry }
 
-    /// - Parameter file: the configuration file for reloads, if there is one.
+    /// - Parameters:
+    ///   - file: the configuration file for reloads, if there is one.
+    ///   - stop: ends the agent, after it was told to leave.
     /// - Throws: `AgentError` for an address that cannot be bound or a file that cannot be read. Nothing is left open then.
     static func open(
-        _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog
+        _ node: any AgentNode, _ configuration: AgentConfiguration, file: String?, _ log: AgentLog, stop: @escaping @Sendable () -> Void
     ) async throws -> AgentListeners {
         let tokens = try TokenRegistry.open(configuration)
         let ca = CertificateService(node, configuration, logger: log.logger(label: "patina.agent"))
@@ -62,11 +65,13 @@ struct AgentListeners: Sendable {
         }
         let identity = try certificates.openIdentity(of: .api, configuration, node: node)
         let name = configuration.gossip.knownName
-        let discovery = NodeDiscoveryHost(node, host: name, logger: log.logger(label: "patina.services")) { node.report($0) }
+        let catalogue = ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() }
+        let reports = CheckReports(to: node, stop: stop)
+        let discovery = NodeDiscoveryHost(
+            node, host: name, catalogue: catalogue, logger: log.logger(label: "patina.services"), report: reports.take)
         let registry = ServiceRegistry(
             discovery, host: name, files: RegistrationFile(database: configuration.database.path).files,
             syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
-        // Peers wait for this before they trust the host's services, and so does its own catalog.
         await registry.restore()
         let containers = configuration.containerWatcher(for: registry)
         let reload = ConfigurationReload(file: file, configuration, node: node)
@@ -89,9 +94,7 @@ struct AgentListeners: Sendable {
         let context = ListenerContext(
             node: node, configuration: configuration, log: log, loop: loop, identity: identity,
             statusCollector: ClusterStatusCollector(backend: node, certificates: { certificates.inUse }), tokens: tokens,
-            registry: registry,
-            catalogue: ServiceCatalogue(now: unixMilliseconds(), availability: node.availability) { node.servicesChanged() },
-            containers: containers, certificates: certificates, ca: ca,
+            registry: registry, catalogue: catalogue, containers: containers, certificates: certificates, ca: ca,
             failedListeners: failed, postgresStatistics: postgres)
         let tokenMonitor = await TokenMonitor(tokens, node)
         node.addHealthCheck {
@@ -120,7 +123,6 @@ struct AgentListeners: Sendable {
         }
         certificates.start()
         await ca?.start { _ = certificates.reload(isAsked: false) }
-        Task { await registry.start() }
         await containers.start()
         node.prepare { await registry.prepare() }
         var addresses = AgentAddresses(gossip: node.gossipAddress, adminSocket: socket.path)
@@ -128,11 +130,15 @@ struct AgentListeners: Sendable {
         return AgentListeners(
             addresses: addresses, configuration: reload, consulProblem: consulProblem, socket: socket, context: context,
             listeners: listeners, services: services,
-            certificates: certificates, tokenMonitor: tokenMonitor, templates: templates)
+            certificates: certificates, tokenMonitor: tokenMonitor, templates: templates, reports: reports)
     }
 
-    /// Adds failing templates to this host's health problems. Templates start after the API that they query.
-    func report(_ started: AgentTemplates) { templates.withLock { $0 = started } }
+    /// Starts the health checks, once nothing can fail the start any more. Templates start after the API that they query.
+    func started(with running: AgentTemplates) {
+        templates.withLock { $0 = running }
+        reports.open()
+        Task { await registry.start() }
+    }
 
     /// Reloads the configuration, tokens, schema files and certificates like `patina reload`, and logs the outcome.
     func reload(_ logger: Logger) async {

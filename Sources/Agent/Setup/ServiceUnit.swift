@@ -42,6 +42,8 @@ enum ServiceUnit {
         User=\(user)
         ExecStart=\(word(program)) agent --config \(word(configuration))
         ExecReload=\(word(program)) reload --config \(word(configuration))
+        ExecStop=-+/bin/sh -c '[ "$$(systemctl is-system-running)" != stopping ] || exec "$$@"' sh \
+        runuser -u \(user) -- \(word(program)) leave --config \(word(configuration))
         Restart=on-failure
         RestartSec=2s
         TimeoutStartSec=15min

@@ -47,13 +47,17 @@ indirect enum FilterExpression: Sendable {
     func passed(of elements: [JSONValue]) throws(FilterError) -> [JSONValue] {
         var work = 0
         var passed: [JSONValue] = []
-        for element in elements {
-            if holds(for: element, &work) { passed.append(element) }
-            guard work < Self.workLimit else {
-                throw FilterError("the filter is too expensive: the limit is \(Self.workLimit) steps; simplify it or narrow the query")
-            }
-        }
+        for element in elements where try passes(element, &work) { passed.append(element) }
         return passed
+    }
+
+    /// - Parameter work: the steps that the request has taken so far.
+    func passes(_ element: JSONValue, _ work: inout Int) throws(FilterError) -> Bool {
+        let passes = holds(for: element, &work)
+        guard work < Self.workLimit else {
+            throw FilterError("the filter is too expensive: the limit is \(Self.workLimit) steps; simplify it or narrow the query")
+        }
+        return passes
     }
 
     private func holds(for value: JSONValue, _ work: inout Int) -> Bool {

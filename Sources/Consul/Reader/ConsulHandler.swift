@@ -106,7 +106,7 @@ struct ConsulHandler: WebHandler {
         if path == TransactionRequest.path { return caller }
         let table: BuiltInTable? = KeyValueRequest.covers(path) ? .keyValues : QueryRoute(path)?.isExecution == false ? .queries : nil
         var reason = caller.refusal(isWriting: head.method != .get, tables: table.map { [$0.name] })
-        if head.method == .put, case .forceLeave? = ConsulAction(path) { reason = caller.refusalToAdminister }
+        if head.method == .put, ConsulAction(path)?.isAdministrative == true { reason = caller.refusalToAdminister }
         if let reason { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }
@@ -163,9 +163,7 @@ struct ConsulHandler: WebHandler {
             if usesCache, let body = known ?? bodies.body(signature, asOf: index) { return body }
             let body = Self.json(try reader.answer(call.route, call.request), call.request)
             // Round-trip times change without a new index, so responses sorted by them are not cached.
-            // Neither is a region's list of services, whose index does not follow the regions of the hosts.
-            let isVolatile = call.request.query["near"] != nil || call.route == .services && call.request.region != nil
-            if !isVolatile { bodies.keep(body, signature, asOf: index) }
+            if call.request.query["near"] == nil { bodies.keep(body, signature, asOf: index) }
             return body
         }
         if known.map({ $0.count <= Self.pieceBytes }) ?? isShort(call) {

@@ -106,7 +106,7 @@ struct ConsulReader: Sendable {
             let nodes = catalogue.nodes().filter { isWanted?($0) ?? true }
             return .array(try passed(sorted(nodes, by: request, { $0 }).map(documents.node)))
         case .service(let name):
-            let all = (catalogue.service(name)?.registered ?? []).filter(Self.instanceFilter(request))
+            let all = (catalogue.service(name)?.instances ?? []).filter(Self.instanceFilter(request))
             if all.contains(where: \.lacksHost) { throw .noLeader }
             return .array(try passed(sorted(all, by: request) { $0.node }.map(documents.catalogueEntry)))
         case .node(let name):
@@ -119,8 +119,8 @@ struct ConsulReader: Sendable {
             let services = try passed(catalogue.instances(on: name).map { documents.service($0, on: node) })
             return .members(("Node", documents.node(node)), ("Services", .array(services)))
         case .health(let name):
-            let wanted = sorted(try health(of: name, request), by: request) { $0.node }
-            return .array(try passed(wanted.map(documents.healthEntry)))
+            let wanted = try health(of: name, request, filter(route, request), documents)
+            return .array(sorted(wanted, by: request) { $0.node }.map(documents.healthEntry))
         case .checks(let name): return try checks(catalogue.checks(ofService: name))
         case .nodeChecks(let name): return try checks(catalogue.servedChecks(on: name))
         case .state(let state): return try checks(catalogue.servedChecks()?.filter { state == "any" || $0.status == state })
@@ -150,11 +150,17 @@ struct ConsulReader: Sendable {
             ServiceHealth.allCases.map { health in .init(health.rawValue, .integer(Int64(instances.count { $0.health == health }))) })
     }
 
-    private func health(of service: String, _ request: ConsulRequest) throws(Refusal) -> [ServiceView.Instance] {
-        let worst: ServiceHealth = request.onlyPassing ? .passing : .warning
-        // Traefik reads every service without `?passing`, and keeps all of its old routes if one request fails.
-        let found = catalogue.instances(
-            of: catalogue.service(service), upTo: worst, isListing: !request.onlyPassing, where: Self.instanceFilter(request))
+    private func health(
+        of service: String, _ request: ConsulRequest, _ filter: FilterExpression?, _ documents: ConsulDocuments
+    ) throws(Refusal) -> [ServiceView.Instance] {
+        let (view, isWanted) = (catalogue.service(service), Self.instanceFilter(request))
+        var work = 0
+        let found = try catalogue.instances(of: view, upTo: request.onlyPassing ? .passing : .warning) { (instance) throws(Refusal) in
+            guard isWanted(instance) else { return false }
+            do throws(FilterError) { return try filter?.passes(documents.healthEntry(instance), &work) ?? true } catch {
+                throw Refusal(500, error.description)
+            }
+        }
         guard let instances = found else { throw .noLeader }
         return request.onlyPassing ? instances.filter { $0.health == .passing } : instances
     }

@@ -1,5 +1,6 @@
 import PatinaCore
 import PatinaJSON
+import PatinaProtocol
 
 /// Decodes instances, and the checks of hosts and instances.
 extension CatalogueState {
@@ -51,6 +52,11 @@ extension CatalogueState {
             output: output
         ).with(check.details, check.indexes)
         if let result = hosts[name]?.member?.unstored[id] { (found.status, found.output) = (result.status, result.output) }
+        if let failures = hosts[name]?.member?.failures, !failures.isEmpty,
+            let status = ["critical", "warning"].first(where: { failures.contains(CheckEvidence.tag(ofCheck: id, status: $0)) })
+        {
+            (found.status, found.output) = (status, "The agent could not store this result")
+        }
         // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
         if found.details == nil, hosts[name]?.member != nil, found.health == .maintenance {
             found.details = RecordDetails(DetailFields(.members(("Type", .string("maintenance")), ("Notes", .string(output))), of: .check))
@@ -62,13 +68,7 @@ extension CatalogueState {
     func presence(of name: String) -> HealthCheck? {
         let host = hosts[name]
         guard host?.member.map({ $0.standing != .gone }) ?? (host?.record == nil && knowsMembers) else { return nil }
-        let output =
-            switch host?.member?.standing {
-            case nil: "No member of the cluster has this host name"
-            case .trusted: "Agent alive and reachable"
-            case .doubted(let doubt), .unknown(let doubt): doubt.text
-            case .failed, .gone: host?.member?.isPresent == true ? "Agent has not run its checks yet" : "Agent not live or unreachable"
-            }
+        let output = host?.member?.presenceText ?? "No member of the cluster has this host name"
         return HealthCheck(
             node: name, id: HealthCheck.presenceID, name: "Serf Health Status",
             status: host?.member?.standing == .trusted ? "passing" : "critical", output: output

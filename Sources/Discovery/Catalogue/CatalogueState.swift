@@ -208,9 +208,10 @@ struct CatalogueState {
         change(&hosts[name, default: Host()])
         guard let new = hosts[name], old?.member != new.member || old?.record != new.record else { return forgetIfEmpty(name) }
         index += 1
-        if new.member?.standing.doubt == nil { doubted.remove(name) } else { doubted.insert(name) }
+        if new.member?.standing.isInDoubt == true { doubted.insert(name) } else { doubted.remove(name) }
         let unstored = [old?.member?.unstored, new.member?.unstored].map { $0 ?? [:] }
         if unstored[0] != unstored[1] { touchChecks(unstored.flatMap(\.keys), on: name) }
+        if old?.member?.failures ?? [] != new.member?.failures ?? [] { touchChecks(new.checks.keys, on: name) }
         // Round-trip times change constantly and should not wake blocking queries.
         let isChange = old?.record != new.record || Self.isChange(old?.member, new.member)
         if isChange {
@@ -220,7 +221,8 @@ struct CatalogueState {
                 for service in BytewiseSet(new.services.values.map { Self.serviceKey($0.cells) }).sorted() {
                     touchInstances(service, on: name)
                 }
-                // Checks can be selected by their host's metadata.
+                // Services and checks can be selected by their host's metadata.
+                touch(.services)
                 touchChecks(new.checks.keys, on: name)
             }
             if Self.isChange(old?.member, new.member) {

@@ -62,7 +62,7 @@ struct CatalogueUpdate: Sendable {
             var facts = ServiceNode.MemberFacts(
                 actor: host.record.actor, address: host.record.address, region: host.region, isPresent: host.state.isPresent,
                 hasLeft: host.state == .left, distance: host.roundTripClass.map(Int64.init))
-            (facts.standing, facts.unstored) = (host.standing, host.unstored)
+            (facts.standing, facts.unstored, facts.failures) = (host.standing, host.unstored, host.failures)
             return facts
         }
     }

@@ -1,97 +1,97 @@
 import PatinaCore
 import PatinaHost
 
-/// Keeps "not known here" apart from "no healthy instance". Clients keep their list after an error, but drop it after an empty answer.
+/// The health of instances while this node cannot tell whether their hosts are alive. It is decided once for each service, so that every
+/// kind of query sees the same.
 extension ServiceView {
-    /// The instances that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
-    ///
-    /// - Parameters:
-    ///   - worst: the worst health that the client accepts.
-    ///   - isListing: the client may be reading all services. An error would freeze them all for as long as one host's disk is full, so
-    ///     the instances of such a host are listed as critical instead.
-    package func instances(upTo worst: ServiceHealth = .warning, isListing: Bool = false, where isWanted: (Instance) -> Bool) -> [Instance]?
-    {
-        let wanted = registered.filter(isWanted)
-        return hasDoubts ? Self.served(wanted, upTo: worst, isListing: isListing) : wanted
+    /// Gives each instance of a `lastKnown` host its last known health, unless a trusted instance can stand in for it. That one must be as
+    /// healthy and have all its tags and metadata, so that a client which selects by those loses nothing.
+    static func served(_ instances: [Instance]) -> [Instance] {
+        var (standIns, kinds) = ([Instance](), Set<Instance.Kind>())
+        for instance in instances where instance.health <= .warning && !instance.lacksHost && kinds.insert(instance.kind).inserted {
+            standIns.append(instance)
+        }
+        return instances.map { instance in
+            guard instance.node.member?.standing == .lastKnown, case let last = instance.lastKnown else { return instance }
+            return standIns.contains { $0.canStandIn(for: last) } ? instance : last
+        }
     }
 
-    static func served(_ instances: [Instance], upTo worst: ServiceHealth, isListing: Bool = false) -> [Instance]? {
-        var served = instances.filter { !$0.lacksHost }
-        if served.contains(where: { $0.health <= worst }) { return served }
-        var isUnknown = instances.contains { $0.lacksHost && $0.health <= worst }
-        var hasLastKnown = false
-        for (index, instance) in served.enumerated() {
-            guard let standing = instance.node.member?.standing, let doubt = standing.doubt else { continue }
-            let last = instance.lastKnown(doubt)
-            guard last.health <= worst else { continue }
-            if standing.isServed {
-                (served[index], hasLastKnown) = (last, true)
-            } else if !isListing || doubt != .disk {
-                isUnknown = true
-            }
-        }
-        return isUnknown && !hasLastKnown ? nil : served
+    /// The instances that match a query. Returns nil if none is healthy but some may be, because clients keep their list after an error and
+    /// drop it after an empty answer.
+    ///
+    /// - Parameter worst: the worst health that the client accepts.
+    package func instances<Failure>(upTo worst: ServiceHealth = .warning, where isWanted: (Instance) throws(Failure) -> Bool)
+        throws(Failure) -> [Instance]?
+    {
+        var wanted: [Instance] = []
+        for instance in instances where try isWanted(instance) { wanted.append(instance) }
+        guard hasDoubts else { return wanted }
+        let placed = wanted.filter { !$0.lacksHost }
+        return placed.contains { $0.health <= worst } || !wanted.contains { $0.mayBeHealthy(upTo: worst) } ? placed : nil
     }
 }
 
 extension ServiceView.Instance {
+    fileprivate struct Kind: Hashable {
+        var health: ServiceHealth
+        var tags: [String]
+        var meta: [MetaEntry]
+    }
+
+    fileprivate var kind: Kind { Kind(health: health, tags: service.tags, meta: service.meta) }
+
+    fileprivate func canStandIn(for other: Self) -> Bool {
+        health <= other.health && other.service.tags.allSatisfy(service.tags.containsBytewise)
+            && other.service.meta.allSatisfy(service.meta.contains)
+    }
+
     /// The instance needs its host's address or agent, and the node has not learned its members yet.
     package var lacksHost: Bool { node.awaitsAgent || node.isAwaited && address == .unknown }
 
-    /// The instance as it was before its host came into doubt.
-    fileprivate func lastKnown(_ doubt: HostStanding.Doubt) -> Self {
-        Self(service, on: node, checks.map { $0.id == HealthCheck.presenceID ? $0.lastKnown(doubt) : $0 })
-    }
+    /// Whether it is healthy, or only a doubt about its host keeps it from being so.
+    func mayBeHealthy(upTo worst: ServiceHealth) -> Bool { (node.member?.standing.isInDoubt == true ? lastKnown : self).health <= worst }
+
+    fileprivate var lastKnown: Self { Self(service, on: node, checks.map(\.lastKnown)) }
 }
 
 extension HealthCheck {
     /// The check that stands for a member's `HostStanding`.
     package static let presenceID = "serfHealth"
 
-    fileprivate func lastKnown(_ doubt: HostStanding.Doubt) -> HealthCheck {
+    /// The check as it was before its host came into doubt.
+    var lastKnown: HealthCheck {
         var check = self
-        (check.status, check.output) = ("passing", "\(doubt.text): serving the last known health")
+        if id == Self.presenceID { (check.status, check.output) = ("passing", "\(output): serving the last known health") }
         return check
     }
 }
 
-extension HostStanding.Doubt {
-    var text: String {
-        switch self {
-        case .isolation: "Agent unreachable, but this node may be isolated"
-        case .restart: "Agent may be restarting"
-        case .disk: "Agent cannot store the results of its checks"
-        case .staleCopy: "This node's copy of the catalog is out of date"
-        }
-    }
-}
-
 extension CatalogueState {
-    /// Amends the checks of a doubted host. A list has one presence check for all of the host's instances, so if any of them is served,
+    /// Amends the checks of a host in doubt. A list has one presence check for all of the host's instances, so if any of them is served,
     /// that check passes, and each of the others fails a check of its own.
     ///
     /// - Parameter known: caches `healthyPlaces` across the hosts of one list.
-    /// - Returns: nil if the health of an instance is unknown because of this node. A single faulty host does not fail the whole list.
+    /// - Returns: nil if the health of an instance is unknown because this node is isolated.
     mutating func served(_ checks: [HealthCheck], on name: String, known: inout BytewiseDictionary<Set<Place>?>) -> [HealthCheck]? {
-        guard let host = hosts[name], let doubt = host.member?.standing.doubt else { return checks }
+        guard let host = hosts[name], let member = host.member, member.standing.isInDoubt else { return checks }
         var (isAnyServed, omitted) = (false, [HealthCheck]())
         for id in host.services.sortedKeys {
             let place = Place(node: name, id: id)
             guard let service = instance(place), case let key = service.name.lowercased() else { continue }
             let served = known[key] ?? healthyPlaces(of: key)
             known.updateValue(served, forKey: key)
-            if served == nil, doubt == .isolation || doubt == .staleCopy { return nil }
+            if served == nil, !member.isPresent { return nil }
             if served?.contains(place) == true {
                 isAnyServed = true
             } else {
                 omitted.append(
                     HealthCheck(
                         node: name, id: "_doubted:\(id)", serviceID: id, serviceName: service.name, serviceTags: service.tags,
-                        name: "Agent Status", status: "critical", output: doubt.text))
+                        name: "Agent Status", status: "critical", output: member.presenceText))
             }
         }
-        guard isAnyServed else { return checks }
-        return (checks.map { $0.id == HealthCheck.presenceID ? $0.lastKnown(doubt) : $0 } + omitted).sorted { $0.id < $1.id }
+        return isAnyServed ? (checks.map(\.lastKnown) + omitted).sorted { $0.id < $1.id } : checks
     }
 
     /// The instances of a service that are served as healthy; nil if that is unknown.

@@ -32,7 +32,7 @@ package final class RoundTrips: Sendable {
         var samples: [String?: [Duration]] = [:]
         var live: Set<String?> = []
         for node in nodes() {
-            let member = node.member.flatMap { $0.isPresent || $0.standing.doubt != nil ? $0 : nil }
+            let member = node.member.flatMap { $0.isPresent || $0.standing.isInDoubt || $0.standing == .trusted ? $0 : nil }
             if member != nil { live.insert(node.region) }
             let time = member.flatMap { times[$0.actor] }
             samples[node.region, default: []] += time.map { [$0] } ?? []

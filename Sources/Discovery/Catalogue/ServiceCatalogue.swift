@@ -87,13 +87,11 @@ public final class ServiceCatalogue: Sendable {
 
     // MARK: Queries
 
-    /// The instances of a service that match a query, as they should be served. Returns nil if none is known to be healthy but some may be.
-    ///
-    /// The parameters are those of `ServiceView.instances(upTo:isListing:where:)`.
-    package func instances(
-        of view: ServiceView?, upTo worst: ServiceHealth, isListing: Bool = false, where isWanted: (ServiceView.Instance) -> Bool
-    ) -> [ServiceView.Instance]? {
-        guard let found = view.map({ $0.instances(upTo: worst, isListing: isListing, where: isWanted) }) ?? [] else { return nil }
+    /// As `ServiceView.instances(upTo:where:)`. A node whose copy is out of date also returns nil if no instance is healthy.
+    package func instances<Failure>(
+        of view: ServiceView?, upTo worst: ServiceHealth, where isWanted: (ServiceView.Instance) throws(Failure) -> Bool
+    ) throws(Failure) -> [ServiceView.Instance]? {
+        guard let found = view == nil ? [] : try view?.instances(upTo: worst, where: isWanted) else { return nil }
         return found.contains { $0.health <= worst } || availability.mayAnswerEmpty ? found : nil
     }
 
@@ -207,6 +205,9 @@ public final class ServiceCatalogue: Sendable {
         }
         return checks
     }
+
+    /// Runs a lookup that is fast, because it blocks all others.
+    func read<Result: Sendable>(_ body: (inout CatalogueState) -> Result) -> Result { contents.withLock { body(&$0.state) } }
 
     /// The host with this address, or else a service that has it as its own address.
     public func owner(of address: Address) -> AddressOwner? {

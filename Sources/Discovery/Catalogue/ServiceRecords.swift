@@ -143,6 +143,18 @@ public struct ServiceNode: Hashable, Sendable {
         package var standing: HostStanding
         /// See `OwnChecks.unstored`.
         var unstored: [String: OwnChecks.Result] = [:]
+        /// See `ServiceHost.failures`.
+        var failures: Set<UInt32> = []
+
+        /// The output of its `serfHealth` check.
+        var presenceText: String {
+            switch standing {
+            case .trusted: hasLeft ? "Agent may be restarting" : "Agent alive and reachable"
+            case .lastKnown: isPresent ? "Agent's latest check results are missing" : "Agent unreachable, but this node may be isolated"
+            case .unknown where !isPresent: "Agent unreachable, but this node may be isolated"
+            case .unknown, .failed, .gone: isPresent ? "Agent has not run its checks yet" : "Agent not live or unreachable"
+            }
+        }
 
         public init(actor: ActorID, address: Address, region: String?, isPresent: Bool, hasLeft: Bool, distance: Int64?) {
             self.actor = actor

@@ -52,10 +52,8 @@ package struct CatalogueFeed: Sendable {
         var subscriptions: [@Sendable () -> Void] = []
         /// The tables that have been logged as ignored.
         var ignored: Set<String> = []
-        /// The members that the catalog trusts.
-        var trusted: Set<ActorID> = []
-        /// This host's checks whose results the catalog takes from memory.
-        var unstored: Set<String> = []
+        /// The members as the catalog has them.
+        var hosts: [ActorID: ServiceHost] = [:]
     }
 
     private func follow() async {
@@ -110,10 +108,12 @@ package struct CatalogueFeed: Sendable {
     /// rests, and those that replace a result in memory.
     private func needsRows(_ hosts: [ActorID: ServiceHost], _ state: State) -> Bool {
         // unordered: a predicate.
-        hosts.contains { $1.standing == .trusted && !state.trusted.contains($0) } || !state.unstored.isSubset(of: unstored(in: hosts))
+        hosts.contains { actor, new in
+            guard let old = state.hosts[actor] else { return new.standing == .trusted }
+            return new.standing == .trusted && old.standing != .trusted || !old.failures.isSubset(of: new.failures)
+                || old.unstored.keys.contains { new.unstored[$0] == nil }
+        }
     }
-
-    private func unstored(in hosts: [ActorID: ServiceHost]) -> Set<String> { Set((hosts[backend.actor]?.unstored ?? [:]).keys) }
 
     /// - Parameter hosts: nil if they are unchanged.
     private func perform(_ work: TableInbox.Work, hosts: [ActorID: ServiceHost]?, _ state: inout State) {
@@ -121,8 +121,7 @@ package struct CatalogueFeed: Sendable {
         if let hosts {
             changes.catalogue.knowsMembers = work.knowsMembers || catalogue.availability.current.knowsMembers
             changes.catalogue.setMembers(hosts.values)
-            state.trusted = Set(hosts.filter { $1.standing == .trusted }.keys)
-            state.unstored = unstored(in: hosts)
+            state.hosts = hosts
         }
         apply(changes)
         for waiter in work.waiters { waiter.complete(true) }

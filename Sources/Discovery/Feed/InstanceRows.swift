@@ -28,10 +28,12 @@ package struct InstanceRows: ServiceInstanceSource {
         let tag = tag?.lowercased()
         var (rows, isAnyHealthy) = ([[Value]](), false)
         for view in service.map({ catalogue.service($0).map { [$0] } ?? [] }) ?? catalogue.views() {
-            let found = view.instances(upTo: worst, isListing: service == nil) {
+            let found = view.instances(upTo: worst) {
                 tag == nil || $0.service.tags.contains { $0.lowercased() === tag }
             }
-            guard let found else { throw .rowsUnavailable("the hosts of a service are in doubt, so its health is unknown") }
+            guard let found else {
+                throw .rowsUnavailable("this node is cut off or has just started, so the health of a service is unknown")
+            }
             rows += found.map(row)
             isAnyHealthy = isAnyHealthy || found.contains { $0.health <= worst }
         }

@@ -28,21 +28,14 @@ package struct QueryExecutor: Sendable {
     ///   - near: overrides the query's own `Near`.
     ///   - client: the client's address, for `_ip`.
     package func execute(_ query: PreparedQuery, near: String? = nil, client: Address?, _ random: inout Random) -> Outcome? {
-        let view = catalogue.service(query.service)
-        let matching = (view?.registered ?? []).filter(query.matches)
+        let matching = (catalogue.service(query.service)?.instances ?? []).filter(query.matches).map(query.withoutIgnoredChecks)
         let worst: ServiceHealth = query.onlyPassing ? .passing : .warning
-        let healthy = matching.filter { !$0.lacksHost && query.withoutIgnoredChecks($0).health <= worst }
-        var found = select(query) { isInRegion in healthy.filter(isInRegion) }
-        // An instance that is certainly healthy is better than the last known ones of a nearer region.
-        if found?.instances.isEmpty == true, view?.hasDoubts == true {
-            let doubtful = ServiceView(name: query.service, instances: matching.map(query.withoutIgnoredChecks))
-            found = select(query) { isInRegion in doubtful.instances(upTo: worst, where: isInRegion)?.filter { $0.health <= worst } }
-        }
-        guard var outcome = found else { return nil }
+        var outcome = select(query, among: matching.filter { !$0.lacksHost && $0.health <= worst })
         // The region of a host is unknown until the node has learned its members.
-        if outcome.instances.isEmpty, matching.contains(where: { ($0.node.isAwaited || $0.node.awaitsAgent) && $0.health <= worst }) {
-            return nil
+        let isUnknown = matching.contains {
+            $0.mayBeHealthy(upTo: worst) && ($0.node.isAwaited || $0.node.awaitsAgent || $0.health > worst)
         }
+        if outcome.instances.isEmpty, isUnknown { return nil }
         if outcome.instances.isEmpty, !catalogue.availability.mayAnswerEmpty { return nil }
         random.shuffle(&outcome.instances)
         if let order = order(near ?? query.near, client) { outcome.instances = order.sorted(outcome.instances) { $0.node } }
@@ -59,27 +52,21 @@ package struct QueryExecutor: Sendable {
     }
 
     /// Tries this host's region, then the nearest ones, then the listed ones, and last those that may be among the nearest.
-    ///
-    /// - Parameter find: returns the healthy instances among those that a predicate accepts, or nil if they are unknown.
-    private func select(_ query: PreparedQuery, _ find: ((ServiceView.Instance) -> Bool) -> [ServiceView.Instance]?) -> Outcome? {
+    private func select(_ query: PreparedQuery, among healthy: [ServiceView.Instance]) -> Outcome {
         // Without failover a query covers the whole cluster, which is one datacenter to Consul's clients.
-        guard query.nearestRegions > 0 || !query.regions.isEmpty else {
-            return find { _ in true }.map { Outcome(instances: $0, datacenter: datacenter) }
-        }
+        guard query.nearestRegions > 0 || !query.regions.isEmpty else { return Outcome(instances: healthy, datacenter: datacenter) }
         let own = catalogue.node(host)?.region ?? datacenter
         let regions = catalogue.roundTrips.regions(asOf: catalogue.index(of: .nodes), of: catalogue.nodes)
         let known = regions.map { $0.name ?? datacenter }
         let nearest = Array(known.filter { $0 != own }.prefix(query.nearestRegions))
         let listed = query.regions.flatMap { name in known.filter { $0.lowercased() == name.lowercased() } }
         let unmeasured = query.nearestRegions > 0 ? regions.filter(\.isUnmeasured).map { $0.name ?? datacenter } : []
-        var (outcome, tried, isUnknown) = (nil as Outcome?, Set<String>(), false)
-        for region in [own] + nearest + listed + unmeasured where tried.insert(region).inserted {
-            let instances = find { ($0.node.region ?? datacenter) == region }
-            if instances == nil { isUnknown = true }
-            outcome = Outcome(instances: instances ?? [], datacenter: region, failovers: tried.count - 1)
-            if instances?.isEmpty == false { return outcome }
+        var (outcome, tried) = (Outcome(instances: [], datacenter: own), Set<String>())
+        for region in [own] + nearest + listed + unmeasured where outcome.instances.isEmpty && tried.insert(region).inserted {
+            let instances = healthy.filter { ($0.node.region ?? datacenter) == region }
+            outcome = Outcome(instances: instances, datacenter: region, failovers: tried.count - 1)
         }
-        return isUnknown ? nil : outcome
+        return outcome
     }
 }
 

@@ -13,10 +13,10 @@ struct CheckBacklog {
     var version: UInt64 = 0
     var reported: OwnChecks?
     var isRetrying = false
+    var leaves = false
 
-    var evidence: CheckEvidence {
-        if hasUnstoredCopies || unstored.values.contains(true) { return .unpublished }
-        return unverified.isEmpty ? .current(version: version) : .verifying
+    var state: CheckEvidence.State {
+        !unverified.isEmpty ? .verifying : hasUnstoredCopies || unstored.values.contains(true) ? .unpublished : .current
     }
 }
 
@@ -61,7 +61,7 @@ extension ServiceRegistry {
     func noteUnstored(_ id: String) {
         guard let check = checks[id], !isEnding else { return }
         guard check.result.status != check.written?.status else { return settle(id) }
-        // The check has a new result. If that is an improvement, a full disk must not keep the whole host in doubt.
+        // The check has a new result. If that is an improvement, its peers need not know.
         backlog.unverified.remove(id)
         backlog.unstored[id] = check.result.status > check.written?.status ?? .passing
         reportEvidenceSoon()
@@ -70,7 +70,7 @@ extension ServiceRegistry {
         backend.start { await self.retryUnstored() }
     }
 
-    /// The registry has written this version, which a member that has missed this host must apply before it trusts it again.
+    /// The registry has written this version, which it announces to its peers.
     func noteWritten(_ version: UInt64) {
         backlog.version = max(backlog.version, version)
         if backlog.reported != nil { reportEvidenceSoon() }
@@ -80,6 +80,13 @@ extension ServiceRegistry {
     package func noteCopies(areStored: Bool) async {
         await restore()
         backlog.hasUnstoredCopies = !areStored
+        reportEvidence()
+    }
+
+    /// Makes the agent stop, and its instances drop out at once. The registrations are kept for its next start.
+    package func leaveCluster() async {
+        await restore()
+        backlog.leaves = true
         reportEvidence()
     }
 
@@ -99,11 +106,14 @@ extension ServiceRegistry {
     }
 
     private func reportEvidence() {
-        var own = OwnChecks(backlog.evidence)
+        var own = OwnChecks(CheckEvidence(backlog.state, version: backlog.version))
+        own.evidence.leaves = backlog.leaves
         // unordered: a dictionary.
         for id in backlog.unstored.keys {
             own.unstored[id] = checks[id].map { OwnChecks.Result(status: $0.result.status.rawValue, output: $0.result.output) }
         }
+        let failures = own.unstored.filter { backlog.unstored[$0.key] == true }.map { CheckEvidence.tag(ofCheck: $0, status: $1.status) }
+        if !backlog.hasUnstoredCopies, failures.count <= CheckEvidence.failureLimit { own.evidence.failures = failures.sorted() }
         guard own != backlog.reported else { return }
         backlog.reported = own
         backend.report(own)
@@ -119,7 +129,7 @@ extension ServiceRegistry {
 
     /// The file is left to age while the tables lack results, and a failed write has the same effect.
     func saveTimes(hasStopped: Bool) async {
-        guard !checks.isEmpty, backlog.evidence.isCurrent else { return }
+        guard !checks.isEmpty, backlog.state == .current else { return }
         let (now, wall) = (backend.now, backend.wall)
         var times = CheckTimes(runningAt: wall, hasStopped: hasStopped)
         // unordered: a dictionary.

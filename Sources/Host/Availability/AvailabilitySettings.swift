@@ -7,12 +7,11 @@ package struct AvailabilitySettings: Hashable, Sendable {
     package var isStrict = true
     /// Members that are lost within this time count as lost at once.
     package var isolationWindow = Duration.seconds(30)
-    /// How long the last known health is served in an isolation, or of a host that cannot store its results.
+    /// How long the last known health is served in an isolation.
     package var lastKnownTime = Duration.seconds(300)
     /// How long it then returns errors, before it accepts the loss.
     package var errorTime = Duration.seconds(300)
-    /// How long the instances of a host that has stopped gracefully are last known ones, and how long a host that returns has to run its
-    /// checks.
+    /// How long the instances of a stopped agent stay healthy. With zero, this host's own drop out on all hosts when it stops.
     package var restartTime = Duration.seconds(15)
     /// The longest time for which a starting node delays writes while it catches up.
     package var writeDelay = Duration.seconds(20)

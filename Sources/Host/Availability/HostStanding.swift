@@ -1,43 +1,23 @@
 import PatinaProtocol
 
-/// How far this node trusts the health checks of a member. DNS, the Consul API, SQL and templates all follow it.
+/// What a member adds to the health of its instances. DNS, the Consul API, SQL, aliases and templates all follow it.
 package enum HostStanding: Hashable, Sendable {
-    /// Why the stored results of a member's checks may be out of date.
-    package enum Doubt: Hashable, Sendable {
-        /// The member is down, but this node may be the one that is cut off.
-        case isolation
-        /// Its agent has stopped gracefully, or has started and not run its checks yet.
-        case restart
-        /// It cannot store its results.
-        case disk
-        /// This node has not caught up, or cannot store what it receives.
-        case staleCopy
-    }
-
+    /// Its instances have the health of their checks.
     case trusted
-    /// Its instances are served with their last known health, if a query would otherwise find no healthy one.
-    case doubted(Doubt)
-    /// That health is too old, so such a query fails.
-    case unknown(Doubt)
+    /// This node is out of contact with it, and may be the one that is cut off. Or it has failed checks that it cannot name. Its instances
+    /// have their last known health, unless a trusted one can stand in for them.
+    case lastKnown
+    /// This node has been isolated for too long, or the member is this node and has not run its checks yet. An answer that depends on its
+    /// instances is an error.
+    case unknown
     /// Its instances are critical.
     case failed
     /// It has left the cluster, and its instances are not listed.
     case gone
 
-    package var doubt: Doubt? {
-        switch self {
-        case .doubted(let doubt), .unknown(let doubt): doubt
-        case .trusted, .failed, .gone: nil
-        }
-    }
-
+    package var isInDoubt: Bool { self == .lastKnown || self == .unknown }
     /// Whether its instances can be served at all.
-    package var isServed: Bool {
-        switch self {
-        case .trusted, .doubted: true
-        case .unknown, .failed, .gone: false
-        }
-    }
+    package var isServed: Bool { self == .trusted || self == .lastKnown }
 }
 
 /// The state of this host's own checks, as its service registry reports it.
@@ -69,6 +49,8 @@ package struct ServiceHost: Hashable, Sendable {
     package var standing: HostStanding
     /// See `OwnChecks.unstored`. Empty for other members.
     package var unstored: [String: OwnChecks.Result] = [:]
+    /// The `CheckEvidence.failures` that this node's tables lack.
+    package var failures: Set<UInt32> = []
 }
 
 /// The members that have changed. Nil is a forgotten one.

@@ -2,25 +2,24 @@ import PatinaProtocol
 
 /// Decides the `HostStanding` of each member. It is a pure state machine.
 ///
-/// A member is trusted while it is present and has not said otherwise. One that this node has seen absent must first show `CheckEvidence`.
-/// All times count from when this node learned of a change, so no clocks need to agree.
+/// A member is trusted while it is present and its checks are running. Once they are not, it keeps its standing for `restartTime`, however
+/// often it comes and goes. A member that has dropped out must show `CheckEvidence` to return. All times count from when this node learned
+/// of a change, so no clocks need to agree.
 struct StandingTracker {
-    /// After the local copy has been out of date for this long, the results of all other members are in doubt.
-    static let staleCopyTime = Duration.seconds(10)
-    /// The longest wait for the rest of incomplete evidence. The missing versions may have been skipped, or may never be accepted.
+    /// After this long, a silence puts all members in doubt, and a missing change or missing evidence is a health problem.
+    static let patience = Duration.seconds(10)
+    /// The longest wait for the versions of a member that returns. They may have been skipped, or may never be accepted.
     static let gapTime = Duration.seconds(8)
+    /// How long a member that was in doubt stays so after its return, while its evidence is missing.
+    static let returnTime = Duration.seconds(15)
 
-    /// What is known about the checks of a member that is present.
-    enum Evidence {
-        /// They are current, or its release does not tell.
-        case sound
-        /// It has not reported on them since it started or returned, or the version that it named has not arrived.
-        case missing
-        /// The version that it named has arrived, but others from its absence have not. One of them may record a failed check.
-        case incomplete
-        /// It is running its checks again.
-        case pending
-        case unpublished
+    /// What the node knows about the checks of a member.
+    struct Evidence {
+        /// Nil if it has not reported on them since it started or returned.
+        var checks: CheckEvidence?
+        /// The version that it names has arrived, and so have those from its absence.
+        var hasArrived = true
+        var leaves = false
     }
 
     /// The state of this node, as far as the standings depend on it.
@@ -30,59 +29,57 @@ struct StandingTracker {
         /// See `IsolationDetector`.
         var lostMembers: Set<ActorID> = []
         var servesLastKnown = true
-        /// Since when the local copy has been out of date.
-        var staleSince: Instant?
+        /// The node has heard from no peer for `patience`.
+        var isSilent = false
     }
 
-    /// A period in which a member is not trusted.
+    /// A period in which a member's checks are not known to be running.
     private struct Wait {
-        var doubt: HostStanding.Doubt
-        /// Its instances could be served when the period began, so they are last known ones. A doubt never brings others back.
-        var isServed: Bool
+        /// Its standing until the period is over.
+        var standing: HostStanding
         var until: Instant
-        /// When the member is trusted despite missing versions. It is set when its evidence is first found incomplete.
+        /// When it is trusted despite missing versions. It is set when its evidence first arrives.
         var gapDeadline: Instant?
-
-        /// Returns nil once the deadline for the missing versions has passed.
-        func awaitingGaps(now: Instant) -> Wait? {
-            let deadline = gapDeadline ?? now + StandingTracker.gapTime
-            return now < deadline ? Wait(doubt: doubt, isServed: isServed, until: until, gapDeadline: deadline) : nil
-        }
     }
 
     private struct Entry {
         var host: ServiceHost
-        var isEphemeral = false
         var wait: Wait?
+        /// It has failed checks that it does not name, or had some when the previous run ended.
+        var hidesFailures = false
+        var isEphemeral = false
         /// The protocol has forgotten it, but it may only be cut off.
         var isForgotten = false
         /// Only the previous run knew it.
         var isUnheard = false
     }
 
-    private enum Copy { case current, doubted, unknown }
-
     private let own: ActorID
     private let settings: AvailabilitySettings
+    private let startedAt: Instant
+    private let mutant: HostMutant?
     private var entries: [ActorID: Entry] = [:]
     /// The members whose standing changes with time, or when a version arrives.
     private var waiting: Set<ActorID> = []
     private var changes = ServiceHostChanges()
     private var facts = Facts()
-    private var copy = Copy.current
     private var ownChecks: OwnChecks?
 
     /// - Parameters:
     ///   - rows: the members as the previous run left them, with the time of each state change.
-    ///   - doubts: that run's `diskDoubts`.
-    init(own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], doubts: DiskDoubts, settings: AvailabilitySettings) {
-        (self.own, self.settings) = (own, settings)
+    ///   - failing: that run's `failingMembers`.
+    init(
+        own: ActorID, rows: [(row: MemberChanges.Row, since: Instant)], failing: [ActorID], settings: AvailabilitySettings,
+        mutant: HostMutant? = nil, now: Instant
+    ) {
+        (self.own, self.settings, self.mutant, startedAt) = (own, settings, mutant, now)
         for (row, since) in rows where row.record.actor != own {
             var entry = Entry(host: ServiceHost(record: row.record, state: row.state, since: since, standing: .trusted))
             Self.describe(&entry, by: row)
-            entry.isUnheard = row.state == .suspect
-            entry.wait = doubts.servedUntil[row.record.actor].map { Wait(doubt: .disk, isServed: true, until: $0) }
-            if !row.state.isPresent { entry.wait = Wait(doubt: .restart, isServed: true, until: since + settings.restartTime) }
+            (entry.isUnheard, entry.hidesFailures) = (row.state == .suspect, failing.contains(row.record.actor))
+            if !row.state.isPresent {
+                entry.wait = Wait(standing: .trusted, until: row.state == .left ? since + settings.restartTime : since)
+            }
             entries[row.record.actor] = entry
             changes[row.record.actor] = entry.host
         }
@@ -93,11 +90,11 @@ struct StandingTracker {
     /// Takes the changes of `__patina_members`.
     ///
     /// - Parameter isRemoved: whether an operator has had a member forgotten.
-    mutating func show(_ shown: MemberChanges, now: Instant, evidence: (ActorID) -> Evidence, isRemoved: (MemberRecord) -> Bool) {
+    mutating func show(_ shown: MemberChanges, now: Instant, evidence: (MemberRecord) -> Evidence, isRemoved: (MemberRecord) -> Bool) {
         for actor in shown.forgotten {
             guard let entry = entries[actor] else { continue }
             // Ephemeral hosts are forgotten long before an isolation ends.
-            if entry.isEphemeral, entry.host.standing.doubt == .isolation, !isRemoved(entry.host.record) {
+            if entry.isEphemeral, entry.host.state == .down, entry.host.standing.isInDoubt, !isRemoved(entry.host.record) {
                 entries[actor]?.isForgotten = true
             } else {
                 forget(actor)
@@ -108,9 +105,12 @@ struct StandingTracker {
             var entry = entries[actor] ?? Entry(host: ServiceHost(record: row.record, state: row.state, since: now, standing: .failed))
             Self.describe(&entry, by: row)
             if old?.state != row.state { entry.host.since = now }
-            if old?.state.isPresent != row.state.isPresent || row.state == .left && old?.state != .left {
-                let isFirstSight = old == nil && row.state.isPresent && !facts.isWatching
-                entry.wait = isFirstSight ? nil : wait(for: .restart, after: entry.host.standing, now: now)
+            if row.state == .down {
+                if old?.state != .down { entry.wait = Wait(standing: entry.host.standing, until: now) }
+            } else if old?.state == .down {
+                entry.wait = Wait(standing: entry.host.standing, until: now + Self.returnTime)
+            } else if row.state == .left || old.map({ $0.record.generation != row.record.generation }) ?? facts.isWatching {
+                beginWait(of: &entry, now: now)
             }
             entries[actor] = entry
             if entry.host != old { changes[actor] = entry.host }
@@ -120,38 +120,30 @@ struct StandingTracker {
 
     mutating func take(_ checks: OwnChecks, now: Instant) {
         ownChecks = checks
-        judge(own, now: now) { _ in .missing }
+        judge(own, now: now) { _ in Evidence() }
     }
 
-    /// - Parameter isThorough: judges all members, because the evidence of any may have changed.
-    mutating func advance(to now: Instant, _ new: Facts, isThorough: Bool, evidence: (ActorID) -> Evidence) {
-        let age = new.staleSince.map { now - $0 - Self.staleCopyTime } ?? .seconds(-1)
-        let copy: Copy = age < .zero ? .current : age < settings.lastKnownTime ? .doubted : .unknown
-        let actors = isThorough || new != facts || copy != self.copy ? entries.keys.sorted() : waiting.sorted()
-        (facts, self.copy) = (new, copy)
-        for actor in actors { judge(actor, now: now, evidence) }
+    /// - Parameter changed: the members whose evidence has changed; nil if it may be any.
+    mutating func advance(to now: Instant, _ new: Facts, changed: [ActorID]?, evidence: (MemberRecord) -> Evidence) {
+        let actors = new == facts ? changed.map(waiting.union) : nil
+        facts = new
+        for actor in actors?.sorted() ?? entries.keys.sorted() { judge(actor, now: now, evidence) }
     }
 
     // MARK: Results
 
     /// Whether the passing of time, or the arrival of a version, can change a standing.
-    var needsClock: Bool { !waiting.isEmpty || facts.staleSince != nil && copy != .unknown }
+    var needsClock: Bool { !waiting.isEmpty }
 
-    /// Whether a member has just returned, and its evidence is due.
-    func awaitsEvidence(at now: Instant) -> Bool {
-        waiting.contains { actor in
-            guard let entry = entries[actor], let wait = entry.wait else { return false }
-            return entry.host.state.isPresent && wait.doubt == .restart && now < wait.until
-        }
+    /// The members that have returned and are not trusted yet, each with the time of its return.
+    var returned: [(actor: ActorID, since: Instant)] {
+        waiting.sorted().compactMap { entries[$0] }.filter { $0.wait != nil && $0.host.state.isPresent && !$0.isUnheard }
+            .map { ($0.host.record.actor, $0.host.since) }
     }
 
-    var diskDoubts: DiskDoubts {
-        var doubts = DiskDoubts()
-        for actor in waiting.sorted() {
-            guard let wait = entries[actor]?.wait, wait.doubt == .disk else { continue }
-            doubts.servedUntil[actor] = wait.isServed ? wait.until : .zero
-        }
-        return doubts
+    /// The members whose rows may show dead instances as passing. A restart of this node must not make it trust them again.
+    var failingMembers: [ActorID] {
+        waiting.sorted().filter { entries[$0].map { $0.hidesFailures || !$0.host.failures.isEmpty } == true }
     }
 
     mutating func takeChanges() -> ServiceHostChanges {
@@ -161,58 +153,54 @@ struct StandingTracker {
 
     // MARK: Decisions
 
-    private mutating func judge(_ actor: ActorID, now: Instant, _ evidence: (ActorID) -> Evidence) {
+    private func beginWait(of entry: inout Entry, now: Instant) {
+        let standing = entry.host.standing.isServed ? HostStanding.trusted : .failed
+        if entry.wait == nil || mutant == .restartRenewed { entry.wait = Wait(standing: standing, until: now + settings.restartTime) }
+        entry.wait?.gapDeadline = nil
+    }
+
+    private mutating func judge(_ actor: ActorID, now: Instant, _ evidence: (MemberRecord) -> Evidence) {
         guard var entry = entries[actor] else { return }
         if entry.isForgotten, !facts.lostMembers.contains(actor) { return forget(actor) }
         let old = entry.host
         if actor == own {
             entry.wait = nil
-            entry.host.standing = ownChecks == nil || ownChecks?.evidence == .verifying ? .unknown(.restart) : .trusted
+            entry.host.standing = ownChecks.map { $0.evidence.state != .verifying } == true ? .trusted : .unknown
             entry.host.unstored = ownChecks?.unstored ?? [:]
         } else {
-            if entry.host.state.isPresent { entry.wait = wait(of: entry, given: evidence(actor), now: now) }
+            weigh(evidence(entry.host.record), of: &entry, now: now)
             entry.host.standing = standing(of: entry, now: now)
         }
-        let isWaiting = entry.wait.map { entry.host.state.isPresent || entry.host.state == .left && now < $0.until } ?? false
-        if isWaiting { waiting.insert(actor) } else { waiting.remove(actor) }
+        let isStopped = entry.host.state == .left && entry.wait.map { now < $0.until } == true
+        let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hidesFailures || !entry.host.failures.isEmpty
+        if isStopped || entry.host.state.isPresent && isUnsettled { waiting.insert(actor) } else { waiting.remove(actor) }
         entries[actor] = entry
         if entry.host != old { changes[actor] = entry.host }
     }
 
-    private func wait(of entry: Entry, given evidence: Evidence, now: Instant) -> Wait? {
-        switch evidence {
-        case .sound: nil
-        // A process that was replaced before anyone missed it has results that are a few seconds old.
-        case .missing: entry.wait
-        case .incomplete: entry.wait?.awaitingGaps(now: now)
-        case .pending: entry.wait ?? (facts.isWatching ? wait(for: .restart, after: entry.host.standing, now: now) : nil)
-        case .unpublished:
-            entry.wait?.doubt == .disk ? entry.wait : wait(for: .disk, after: entry.wait == nil ? .trusted : entry.host.standing, now: now)
-        }
-    }
-
-    private func wait(for doubt: HostStanding.Doubt, after standing: HostStanding, now: Instant) -> Wait {
-        if case .unknown = standing { return Wait(doubt: doubt, isServed: false, until: now) }
-        let time = doubt == .disk && standing.isServed ? settings.lastKnownTime : settings.restartTime
-        return Wait(doubt: doubt, isServed: standing.isServed, until: now + time)
+    private func weigh(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
+        if entry.host.state == .left, evidence.leaves { entry.wait = Wait(standing: .failed, until: now) }
+        guard entry.host.state.isPresent, let checks = evidence.checks else { return }
+        guard checks.state != .verifying else { return facts.isWatching ? beginWait(of: &entry, now: now) : () }
+        // A failure is withdrawn only when its row has arrived.
+        entry.host.failures = Set(checks.failures).union(evidence.hasArrived ? [] : entry.host.failures)
+        entry.hidesFailures = !checks.isCurrent && checks.failures.isEmpty || entry.hidesFailures && !evidence.hasArrived
+        guard let wait = entry.wait else { return }
+        // The rows of a member that has not dropped out are no older than those of any other.
+        let deadline = wait.standing == .trusted && now < wait.until ? now : wait.gapDeadline ?? now + Self.gapTime
+        entry.wait?.gapDeadline = deadline
+        if evidence.hasArrived || now >= deadline { entry.wait = nil }
     }
 
     private func standing(of entry: Entry, now: Instant) -> HostStanding {
-        var standing = HostStanding.trusted
-        switch entry.host.state {
-        case .left: standing = entry.wait.map { $0.isServed && now < $0.until } == true ? .doubted(.restart) : .gone
-        case .down:
+        if entry.host.state == .down {
             guard facts.lostMembers.contains(entry.host.record.actor) else { return .failed }
-            standing = facts.servesLastKnown && entry.wait?.isServed != false ? .doubted(.isolation) : .unknown(.isolation)
-        case .alive, .suspect:
-            if let wait = entry.wait {
-                standing = now >= wait.until ? .unknown(wait.doubt) : wait.isServed ? .doubted(wait.doubt) : .failed
-            }
+            return facts.servesLastKnown && entry.wait?.standing.isServed != false ? .lastKnown : .unknown
         }
-        if copy == .unknown, standing.isServed { return .unknown(.staleCopy) }
-        // Catching up does not end the doubt about a member that nobody has heard from.
-        if entry.isUnheard, standing == .trusted, entry.host.standing.doubt == .staleCopy { return entry.host.standing }
-        return copy == .doubted && standing == .trusted ? .doubted(.staleCopy) : standing
+        let standing = entry.wait.map { now < $0.until ? $0.standing : .failed } ?? .trusted
+        if entry.host.state == .left, !standing.isServed { return .gone }
+        let isInDoubt = entry.hidesFailures || facts.isSilent || entry.isUnheard && now - startedAt >= Self.patience
+        return standing == .trusted && isInDoubt ? .lastKnown : standing
     }
 
     private mutating func forget(_ actor: ActorID) {

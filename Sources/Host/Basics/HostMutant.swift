@@ -12,6 +12,8 @@ package enum HostMutant: String, Hashable, Sendable {
     case writesAtOnce = "writes-at-once"
     case claimsIgnored = "claims-ignored"
     case evidenceIgnored = "evidence-ignored"
+    case restartRenewed = "restart-renewed"
+    case relayedEvidenceIgnored = "relayed-evidence-ignored"
     case tablesAppliedApart = "tables-applied-apart"
     case foreignIndexTrusted = "foreign-index-trusted"
     case migrationsSplit = "migrations-split"

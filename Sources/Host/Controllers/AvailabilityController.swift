@@ -23,8 +23,6 @@ package final class AvailabilityController: Controller {
     private let table: MemberTableController
     private let deferredVersions: () -> Int
     private let startedAt: Instant
-    /// Since when `HostView.mayAnswerEmpty` has been false.
-    private var staleSince: Instant?
     /// What the driver, the node, the store and the log were last told.
     private var told: (view: HostView, standing: SyncStanding?, mark: SyncMark?, isolation: String?, ofSchemaFiles: Bool)
     private var isTimerSet = false
@@ -45,8 +43,8 @@ package final class AvailabilityController: Controller {
             return (row, now - .milliseconds(wall - min(max(stored.since, 0), wall)))
         }
         members = MemberWatch(own: own, rows: rows, membership: settings.membership, settings: limits, mutant: settings.mutant, now: now)
-        let doubts = DiskDoubts(bytes: database.memory?.doubtedHosts ?? [], now: now, wall: wall, limit: limits.lastKnownTime)
-        standings = settings.runsServices ? StandingController(own: own, rows: rows, doubts: doubts, settings: limits) : nil
+        let failing = database.memory?.doubtedHosts ?? []
+        standings = settings.runsServices ? StandingController(own: own, rows: rows, failing: failing, settings, now: now) : nil
 
         let states = Dictionary(rows.map { ($0.row.record.actor, $0.row.state) }) { first, _ in first }
         let contacts: [Member.State?] = database.members.filter { $0.actor != own }.map { states[$0.actor] }
@@ -117,7 +115,7 @@ package final class AvailabilityController: Controller {
         guard !changes.rows.isEmpty || !changes.forgotten.isEmpty else { return }
         // A reader that sees a member go down must already see the doubt about it.
         members.advance(to: context.now, silence: context.now - (context.heardAt ?? startedAt))
-        let facts = standingFacts(at: context.now)
+        let facts = standingFacts(in: context)
         var doubting = told.view
         doubting.doubtsMembers = doubting.doubtsMembers || members.isolation.isInDoubt
         if doubting != told.view { publish(doubting, in: context) }
@@ -186,7 +184,7 @@ package final class AvailabilityController: Controller {
         tellNode(in: context)
         if view != told.view { publish(view, in: context) }
         log(in: context)
-        standings?.take(standingFacts(at: now), in: context)
+        standings?.take(standingFacts(in: context), in: context)
         // The preparation reads what was just published.
         if mustPrepare { context.emit(.prepare) }
         guard let tick else { return }
@@ -299,14 +297,14 @@ package final class AvailabilityController: Controller {
     private func announceView(in context: any ControllerContext) {
         let (old, new) = (view, view(in: context))
         view = new
-        staleSince = new.mayAnswerEmpty ? nil : staleSince ?? context.now
         if new != old { context.announce(.viewChanged) }
     }
 
-    private func standingFacts(at now: Instant) -> StandingTracker.Facts {
+    private func standingFacts(in context: any ControllerContext) -> StandingTracker.Facts {
         StandingTracker.Facts(
             isWatching: readiness.isPrepared, lostMembers: members.isolation.lostMembers,
-            servesLastKnown: members.isolation.servesLastKnown(now: now), staleSince: staleSince)
+            servesLastKnown: members.isolation.servesLastKnown(now: context.now),
+            isSilent: members.roster.expected > 0 && context.now - (context.heardAt ?? startedAt) >= StandingTracker.patience)
     }
 
     // MARK: Outputs

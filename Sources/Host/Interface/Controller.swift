@@ -32,8 +32,8 @@ package enum ControllerInput {
     case mergeFailed
     /// The database could not be written, for this reason.
     case writeFailed(String)
-    /// The `CheckEvidence` of another member has changed.
-    case evidenceChanged
+    /// The `CheckEvidence` of these members has changed; nil if it may be any.
+    case evidenceChanged([ActorID]?)
     /// The service registry reports on this host's checks.
     case ownChecks(OwnChecks)
     /// `ControllerContext.view` has changed. It is published afterwards.

@@ -1,21 +1,60 @@
 /// What an agent says about the results of its health checks in the service tables. It travels in health reports, so it needs no disk.
-package enum CheckEvidence: Hashable, Sendable {
-    /// They are up to date wherever the agent's versions up to this one are applied. 0 needs no version.
-    case current(version: UInt64)
-    /// The agent has started with results that are too old, and is running those checks again.
-    case verifying
-    /// A check has got worse, and the agent cannot store that.
-    case unpublished
+package struct CheckEvidence: Hashable, Sendable {
+    /// Two bits of the report's flags, in which 0 stands for no evidence.
+    package enum State: UInt8, Sendable {
+        /// They are up to date wherever the agent's versions up to `version` are applied.
+        case current = 1
+        /// The agent has started with results that are too old, and is running those checks again.
+        case verifying
+        /// A check has got worse, and the agent cannot store that.
+        case unpublished
+    }
 
-    package var isCurrent: Bool { if case .current = self { true } else { false } }
+    /// The most results that fit into a report.
+    package static let failureLimit = 32
 
-    /// Two bits of the report's flags. 0 stands for no evidence.
-    var code: UInt8 {
-        switch self {
-        case .current: 1
-        case .verifying: 2
-        case .unpublished: 3
+    package var state: State
+    /// 0 needs no version.
+    package var version: UInt64 = 0
+    /// The version is the latest change of health. Otherwise it is the last one of an earlier process, and may belong to any table.
+    package var isChange = false
+    /// The `tag` of each result that is `unpublished`, in ascending order. Empty if the agent cannot name them all.
+    package var failures: [UInt32] = []
+    /// The agent's next stop is not a restart, so its instances drop out at once.
+    package var leaves = false
+    /// The member's incarnation when it published this. One that was declared down returns with a higher one.
+    var incarnation: UInt64 = 0
+
+    package init(_ state: State, version: UInt64 = 0) { (self.state, self.version) = (state, version) }
+
+    package static func current(version: UInt64) -> CheckEvidence { CheckEvidence(.current, version: version) }
+    package static let (verifying, unpublished) = (CheckEvidence(.verifying), CheckEvidence(.unpublished))
+
+    package static func tag(ofCheck id: String, status: String) -> UInt32 { SchemaHealth.tag("\(status) \(id)") }
+
+    package var isCurrent: Bool { state == .current }
+    /// Nobody asks for this evidence, and no version carries it.
+    var isUrgent: Bool { state == .unpublished || leaves }
+
+    func write(to writer: inout ByteWriter) {
+        writer.writeVarint(version)
+        writer.writeRecord { fields in
+            fields.writeVarint(incarnation)
+            fields.write(UInt8((isChange ? 1 : 0) | (leaves ? 2 : 0)))
+            fields.writeList(failures.count > Self.failureLimit ? [] : failures) { $0.write($1) }
         }
+    }
+
+    /// Releases up to 0.6.0 write only the version, and only if the evidence is current.
+    init(_ state: State, from reader: inout ByteReader) throws(MalformedInput) {
+        self.state = state
+        if state == .current || !reader.isAtEnd { version = try reader.readVarint() }
+        guard !reader.isAtEnd else { return }
+        var fields = try reader.readRecord()
+        incarnation = try fields.readVarint()
+        let flags = try fields.readByte()
+        (isChange, leaves) = (flags & 1 != 0, flags & 2 != 0)
+        for _ in 0..<(try fields.readCount(limit: Self.failureLimit, of: "failed checks")) { failures.append(try fields.readUInt32()) }
     }
 }
 
@@ -24,25 +63,45 @@ extension MemberFeatures {
     package static let checkEvidence = MemberFeatures(rawValue: 1 << 24)
 }
 
+/// The members whose `CheckEvidence` has changed lately, so that a reader need not look at all of them.
+package struct EvidenceChanges: Sendable {
+    private static let limit = 64
+
+    package private(set) var revision: UInt64 = 0
+    private var recent: [ActorID] = []
+
+    mutating func note(_ member: ActorID) {
+        revision += 1
+        if recent.count == Self.limit { recent.removeFirst() }
+        recent.append(member)
+    }
+
+    /// Nil if it may be any member.
+    package func members(since old: UInt64) -> [ActorID]? {
+        old <= revision && revision - old <= recent.count ? recent.suffix(Int(revision - old)) : nil
+    }
+}
+
 extension HealthGossip {
     /// The most members that a node asks at once, and about the most nodes that ask one member.
     private static let (questionLimit, askerLimit) = (8, 64)
 
-    /// Asks members for their report while their checks are not known to be current. The tree would deliver it too, but not to a node that
-    /// has just joined or whose connection broke, and services wait for it.
+    /// Asks for the reports of the members whose checks are not known to be current. The tree would deliver them too, but not to a node
+    /// that has just joined or whose link is broken, and services wait for them. It asks those members, and one other peer.
     mutating func askForEvidence(context: HealthContext, into effects: inout some EffectSink) {
         guard context.own.attributes.features.contains(.checkEvidence) else { return }
-        var awaited: [MemberRecord] = []
-        for place in context.peers {
+        var (awaited, others): ([MemberRecord], [MemberRecord]) = ([], [])
+        for place in context.peers where context.members[place].record.actor != actor {
             let member = context.members[place]
-            guard member.record.actor != actor, context.traits[Int(member.attributes)].features.contains(.checkEvidence) else { continue }
             let entry = entries[member.record.actor].flatMap { $0.stamp.generation >= member.record.generation ? $0 : nil }
-            if entry?.checks?.isCurrent != true { awaited.append(member.record) }
+            let isAwaited = context.traits[Int(member.attributes)].features.contains(.checkEvidence) && entry?.checks?.isCurrent != true
+            if isAwaited { awaited.append(member.record) } else { others.append(member.record) }
         }
         guard !awaited.isEmpty, random.below(context.members.count) < Self.askerLimit else { return }
         random.shuffle(&awaited)
-        for member in awaited.prefix(Self.questionLimit) {
-            send(.wants([member.actor]), to: member.address, context: context, into: &effects)
-        }
+        let asked = awaited.prefix(Self.questionLimit)
+        for member in asked { send(.wants([member.actor]), to: member.address, context: context, into: &effects) }
+        guard let peer = random.element(of: others) else { return }
+        send(.wants(asked.map(\.actor)), to: peer.address, context: context, into: &effects)
     }
 }

@@ -37,11 +37,16 @@ struct HealthGossip: Sendable {
         var standing: Standing
         /// Set while the report is waiting to be forwarded: the member that it came from, which need not get it back.
         var informant: ActorID?
-        /// The evidence that holds now. This node's own may have a later version than its report. That of a member which has been absent is
-        /// nil until the member confirms it.
+        /// The evidence that holds now. This node's own may be later than its report.
         var checks: CheckEvidence?
+        /// The incarnation in which the member went absent. Evidence from until then may have been overtaken, and is void unless the member
+        /// itself confirms it.
+        var missedIn: UInt64?
 
-        var isUnconfirmed: Bool { checks == nil && report.health.checks != nil }
+        mutating func takeEvidence() {
+            checks = report.health.checks.flatMap { new in missedIn.map { new.incarnation > $0 } ?? true ? new : nil }
+            if checks != nil { missedIn = nil }
+        }
     }
 
     /// The number of children per member in the tree.
@@ -74,8 +79,7 @@ struct HealthGossip: Sendable {
     private var updates = Queue<ActorID>()
     private var nextSend = Instant.zero
     private var isSendScheduled = false
-    /// Increases whenever the `CheckEvidence` of another member changes.
-    private(set) var evidenceRevision: UInt64 = 0
+    private(set) var evidenceChanges = EvidenceChanges()
     var comparison = Comparison()
     var survey = LagSurvey()
 
@@ -93,6 +97,8 @@ struct HealthGossip: Sendable {
     mutating func submit(_ health: NodeHealth, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
         review(now: now, context: context)
         survey.forget(now: now)
+        var health = health
+        health.checks?.incarnation = context.own.incarnation
         publish(EncodedHealthReport(health, of: context.own), now: now, context: context)
         passOn(now: now, context: context, into: &effects)
         compareIfDue(now: now, context: context, into: &effects)
@@ -141,21 +147,25 @@ struct HealthGossip: Sendable {
         if let published, published.stamp.generation >= generation {
             let change = floor > published.stamp ? .serious : report.health.change(since: published.report.health)
             let (old, new) = (published.report.health.checks, report.health.checks)
-            if old?.code == new?.code { entries[actor]?.checks = new }
-            // Services wait for the first evidence. This skips the pause at most twice in a process.
-            let isAwaited = old != new && (old == nil || old == .verifying)
+            entries[actor]?.checks = new
+            // Services wait for the first evidence, and a node that leaves has no time. This skips the pause at most three times.
+            let isLast = old?.leaves == false && new?.leaves == true
+            let isAwaited = isLast || old?.state != new?.state && (old == nil || old?.state == .verifying)
+            if isLast { nextSend = now }
             let pause = isAwaited ? .zero : Self.pause(before: change, members: context.members.count)
             guard change != .none, now - published.publishedAt >= pause else { return }
         }
         replaceOwnReport(with: report, now: now, generation: generation)
     }
 
-    /// A later version of the checks is published only on demand, because it matters only to members that have missed this node.
+    /// A peer that asks gets the latest evidence, even if the pause between two reports has not passed.
     mutating func refreshOwnReport(now: Instant, context: HealthContext) {
         let generation = context.own.record.generation
-        guard let own = entries[actor], own.stamp.generation >= generation, own.checks != own.report.health.checks else { return }
+        guard let own = entries[actor], own.stamp.generation >= generation else { return }
         var health = own.report.health
         health.checks = own.checks
+        health.checks?.incarnation = context.own.incarnation
+        guard health != own.report.health else { return }
         replaceOwnReport(with: EncodedHealthReport(health, of: context.own), now: now, generation: generation)
     }
 
@@ -195,24 +205,27 @@ struct HealthGossip: Sendable {
         }
         var entry = Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant)
         // The report may be from the time of the absence: other members pass such reports on, and a connection delivers them late.
-        let wasMissed = entries[item.actor].map { $0.stamp.generation == item.stamp.generation && $0.isUnconfirmed } ?? false
-        if !wasMissed { entry.checks = item.report.health.checks }
+        if known?.generation == item.stamp.generation { entry.missedIn = entries[item.actor]?.missedIn }
+        entry.takeEvidence()
         keep(entry, of: item.actor)
         return true
     }
 
     /// The member itself has sent the report with this stamp in answer to a request.
     mutating func confirmChecks(of member: ActorID, _ stamp: HealthStamp) {
-        guard let entry = entries[member], entry.stamp == stamp, entry.isUnconfirmed else { return }
-        entries[member]?.checks = entry.report.health.checks
-        evidenceRevision += 1
+        guard var entry = entries[member], entry.stamp == stamp, entry.missedIn != nil else { return }
+        entry.missedIn = nil
+        entry.takeEvidence()
+        keep(entry, of: member)
     }
 
     private mutating func keep(_ entry: Entry, of member: ActorID) {
         if entry.informant != nil, entries[member]?.informant == nil { updates.append(member) }
-        if member != actor, let checks = entry.checks {
-            let old = entries[member]
-            if old?.checks?.code != checks.code || old?.stamp.generation != entry.stamp.generation { evidenceRevision += 1 }
+        let old = entries[member]
+        if member != actor, let checks = entry.report.health.checks,
+            old?.checks != entry.checks || old?.report.health.checks != checks || old?.stamp.generation != entry.stamp.generation
+        {
+            evidenceChanges.note(member)
         }
         entries[member] = entry
     }
@@ -248,7 +261,9 @@ struct HealthGossip: Sendable {
                 continue
             }
             if standing != previous { entries[member]?.standing = standing }
-            if case .gone = standing, entries.values[index].checks != nil { entries[member]?.checks = nil }
+            guard case .gone = standing, let checks = entries.values[index].checks else { continue }
+            entries[member]?.missedIn = context.members.place(of: member).map { context.members[$0].incarnation } ?? checks.incarnation
+            entries[member]?.takeEvidence()
         }
     }
 
@@ -273,8 +288,9 @@ struct HealthGossip: Sendable {
         if !updates.isEmpty, now >= nextSend {
             nextSend = now + Self.updatePause
             let batch = takeUpdates(now: now)
-            for neighbour in neighbours(context) {
-                let items = batch.filter { $0.informant != neighbour.actor }.map(\.item)
+            let urgent = batch.filter { $0.item.report.health.checks?.isUrgent == true }
+            for (neighbour, isInTree) in neighbours(context) {
+                let items = (isInTree ? batch : urgent).filter { $0.informant != neighbour.actor }.map(\.item)
                 if !items.isEmpty { send(.updates(items), to: neighbour.address, context: context, into: &effects) }
             }
         }
@@ -299,13 +315,15 @@ struct HealthGossip: Sendable {
         return batch
     }
 
-    /// This node's parent and children in a heap of the participating members.
-    private func neighbours(_ context: HealthContext) -> [MemberRecord] {
+    /// This node's parent and children in a heap of the participating members. Urgent evidence also goes to its neighbours in a ring of
+    /// them, which no single broken link divides.
+    private func neighbours(_ context: HealthContext) -> [(member: MemberRecord, isInTree: Bool)] {
         let peers = context.peers
         let own = peers.partitioningIndex { context.members[$0].record.actor >= actor }
         let first = min(Self.fanout * own + 1, peers.count)
         let positions = (own > 0 ? [(own - 1) / Self.fanout] : []) + Array(first..<min(first + Self.fanout, peers.count))
-        return positions.map { context.members[peers[$0]].record }
+        let ring = [1, peers.count - 1].prefix(peers.count - 1).map { (own + $0) % peers.count }.filter { !positions.contains($0) }
+        return (positions + ring).map { (context.members[peers[$0]].record, positions.contains($0)) }
     }
 
     /// Returns the size of the message.

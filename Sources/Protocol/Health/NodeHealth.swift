@@ -63,7 +63,7 @@ extension NodeHealth {
             || differs(lags.0, lags.1, percent: 100, least: 1_000_000) || differs(freeBytes, published.freeBytes, percent: 25)
             || schema.map({ published.schema?.isAlike($0) != true }) == true
             // Peers that trust the checks do not ask, so a lost warning is repeated.
-            || checks?.code != published.checks?.code || checks == .unpublished
+            || checks != published.checks || checks?.state == .unpublished
         {
             return .serious
         }
@@ -88,7 +88,7 @@ extension NodeHealth {
         writer.writeRecord { fields in
             let start = fields.count
             fields.writePlain(build, limit: Self.nameBytes)
-            fields.write((hasCaughtUp ? 1 : 0) | (checks?.code ?? 0) << 1)
+            fields.write((hasCaughtUp ? 1 : 0) | (checks?.state.rawValue ?? 0) << 1)
             fields.writeVarint(missingVersions)
             fields.writeVarint(behind.wholeMicroseconds / 1_000)
             fields.writeVarint(lag99.map { $0.wholeMicroseconds + 1 } ?? 0)
@@ -107,9 +107,9 @@ extension NodeHealth {
             fields.writeVarint(count)
             fields.write(contentsOf: list.bytes)
             schema?.write(to: &fields)
-            guard case .current(let version) = checks else { return }
+            guard let checks else { return }
             if schema == nil { fields.writeRecord { _ in } }
-            fields.writeVarint(version)
+            checks.write(to: &fields)
         }
     }
 
@@ -139,12 +139,7 @@ extension NodeHealth {
             problems.append(Problem(kind: kind, text: text, since: min(try record.readVarint(), UInt64(UInt32.max) * 1_000)))
         }
         if !fields.isAtEnd { schema = try? SchemaHealth(from: &fields) }
-        switch flags >> 1 & 3 {
-        case CheckEvidence.verifying.code: checks = .verifying
-        case CheckEvidence.unpublished.code: checks = .unpublished
-        case 0: break
-        default: checks = (try? fields.readVarint()).map { .current(version: $0) }
-        }
+        if let state = CheckEvidence.State(rawValue: flags >> 1 & 3) { checks = try? CheckEvidence(state, from: &fields) }
     }
 }
 

@@ -36,8 +36,13 @@ extension Node {
     /// In ascending order of actor, including the report that this node last gossiped. O(n).
     package var memberHealth: [MemberHealth] { healthGossip?.entries.keys.compactMap { health(of: $0) } ?? [] }
 
-    /// Increases whenever the `CheckEvidence` of another member changes.
-    package var evidenceRevision: UInt64 { healthGossip?.evidenceRevision ?? 0 }
+    package var evidenceChanges: EvidenceChanges? { healthGossip?.evidenceChanges }
+
+    /// Whether the member has said that its stop is not a restart. Unlike its other evidence, this holds while it is absent.
+    package func leavesForGood(_ member: MemberRecord) -> Bool {
+        healthGossip?.entries[member.actor].map { $0.stamp.generation >= member.generation && $0.report.health.checks?.leaves == true }
+            ?? false
+    }
 
     /// Nil if there is no report, it comes from a run that has been replaced by a newer one, or the member has been forgotten.
     package func health(of actor: ActorID) -> MemberHealth? {

@@ -21,10 +21,14 @@ package struct NodeDiscoveryHost: DiscoveryHost {
 
     /// - Parameters:
     ///   - host: the name of this host in the tables.
+    ///   - catalogue: for alias checks.
     ///   - report: passes the state of the checks to the node's controllers.
-    package init(_ node: any NodeAccess, host: String, logger: Logger, report: @escaping @Sendable (OwnChecks) -> Void) {
+    package init(
+        _ node: any NodeAccess, host: String, catalogue: ServiceCatalogue? = nil, logger: Logger,
+        report: @escaping @Sendable (OwnChecks) -> Void
+    ) {
         (self.node, self.logger, reporter) = (node, logger, report)
-        prober = CheckProbe(node, host: host)
+        prober = CheckProbe(node, host: host, catalogue: catalogue)
     }
 
     package var actor: ActorID { node.actor }

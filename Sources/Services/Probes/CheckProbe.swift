@@ -11,16 +11,20 @@ struct CheckProbe: Sendable {
         static let redirects = 10
         /// The maximum number of response bytes to read. The status code alone decides the result.
         static let answerBytes = 64 << 20
+        /// How often an alias asks again while its target's health is unknown.
+        static let aliasPause = Duration.milliseconds(50)
     }
 
     private let client = ProbeClient()
     private let backend: any NodeAccess
     private let host: String
+    private let catalogue: ServiceCatalogue?
 
     /// - Parameters:
-    ///   - backend: provides the check results that alias checks mirror.
     ///   - host: the name of this host in the tables.
-    init(_ backend: any NodeAccess, host: String) {
+    ///   - catalogue: has the health that alias checks mirror.
+    init(_ backend: any NodeAccess, host: String, catalogue: ServiceCatalogue? = nil) {
+        self.catalogue = catalogue
         self.backend = backend
         self.host = host
     }
@@ -58,7 +62,8 @@ struct CheckProbe: Sendable {
                 let result = CheckHealthProtocol.result(answer)
                 return CheckResult(result.status, "\(title): \(result.output)")
             }
-        case .alias(let host, let service): return await run(CheckAlias(host: host, service: service), check)
+        case .alias(let target, let service):
+            return await run(CheckAlias(id: check.id, host: target, service: service, own: host), timeout: check.timeout)
         }
     }
 
@@ -121,26 +126,16 @@ struct CheckProbe: Sendable {
 
     // MARK: Aliases
 
-    private func run(_ alias: CheckAlias, _ check: CheckDefinition) async -> CheckResult {
-        do throws(StoreError) {
-            let question = alias.question(own: host, id: check.id)
-            do throws(StoreError) {
-                return alias.result(try await rows(question, check), own: host)
-            } catch {
-                // Some of the service tables may be missing, if a schema file defines only the others.
-                guard ServiceTables.isMissing(error) else { throw error }
-                _ = try await ServiceTables.provide(backend)
-                return alias.result(try await rows(question, check), own: host)
-            }
-        } catch {
-            return CheckResult(.critical, "failed to read the service tables: \(error)")
+    private func run(_ alias: CheckAlias, timeout: Duration) async -> CheckResult {
+        let deadline = Instant.now + timeout
+        // An agent that serves neither DNS nor the Consul API loads its catalog when SQL first reads it.
+        if catalogue?.isLoaded == false {
+            let query = Statement("SELECT 1 FROM __patina_services WHERE name = ''")
+            _ = try? await backend.sql(for: .anonymous).query(query, timeout: timeout).next()
         }
-    }
-
-    private func rows(_ question: Statement, _ check: CheckDefinition) async throws(StoreError) -> [[Value]] {
-        let batches = try await backend.sql(for: .anonymous).query(question, timeout: check.timeout)
-        var rows: [[Value]] = []
-        while let batch = try await batches.next() { rows += batch }
-        return rows
+        repeat {
+            if let result = catalogue.flatMap(alias.result) { return result }
+        } while await (try? Task.sleep(for: Limits.aliasPause)) != nil && Instant.now < deadline
+        return CheckResult(.critical, "the health of the target is unknown, because this host is cut off or has not caught up")
     }
 }

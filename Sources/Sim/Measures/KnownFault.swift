@@ -2,10 +2,6 @@
 ///
 /// Each case is recognised where its check fails, by a condition that is as narrow as possible. Delete it with its fix.
 package enum KnownFault: String, CaseIterable, Sendable {
-    case catalogWithheld = "catalog-withheld"
-    case catalogBehindBacklog = "catalog-behind-backlog"
-    case startLoopRenewsDoubt = "start-loop-renews-doubt"
-    case indirectHostUnknown = "indirect-host-unknown"
     case isolationNoticedLate = "isolation-noticed-late"
     case silentCatchUp = "silent-catch-up"
     case rowBeforeInsert = "row-before-insert"

@@ -84,27 +84,43 @@ private final class ReportingCluster {
         #expect(net.agrees(withinBeats: 40))
     }
 
-    @Test("check evidence: a later version is not gossiped, but a member that was down is known only with it", arguments: 1...3)
-    func evidenceAfterPartition(seed: UInt64) {
+    /// Four nodes with current evidence. The health messages between `broken` nodes are lost.
+    private func withEvidence(seed: UInt64, broken: Set<Int>) -> ReportingCluster {
         let net = ReportingCluster(4, seed: seed) {
             $0.attributes = MemberAttributes(host: "a", features: [.healthReports, .checkEvidence])
         }
         for number in 0..<4 { net.reports[number].checks = .current(version: 1) }
-        #expect(net.agrees(withinBeats: 10))
-        net.beat(5)
-        net.reports[3].checks = .current(version: 2)
-        net.beat(2)
-        #expect(net.known(at: 0, of: 3)?.health.checks == .current(version: 1))
+        net.beat(15)
+        let ends = broken.compactMap { net.known(at: 0, of: $0)?.record.address }
+        #expect(ends.count == broken.count)
+        net.cluster.filter = { number, effect in
+            guard case .sendMessage(let to, let bytes) = effect, bytes[3] == HealthMessage.kind else { return true }
+            return !(broken.contains(number) && ends.contains(to))
+        }
+        return net
+    }
+
+    @Test("check evidence: a member that was down is known only with its latest, which any peer may pass on", arguments: 1...3, [0, 1])
+    func evidenceAfterPartition(seed: UInt64, observer: Int) {
+        let net = withEvidence(seed: seed, broken: [observer, 3])
         net.cluster.partition([3])
         net.beat(10)
         net.reports[3].checks = .current(version: 3)
         net.beat()
         net.cluster.heal()
-        for _ in 0..<20 {
-            #expect([nil, .current(version: 3)].contains(net.known(at: 0, of: 3)?.health.checks))
+        for _ in 0..<10 {
+            #expect([nil, 3].contains(net.known(at: observer, of: 3)?.health.checks?.version))
             net.beat()
         }
-        #expect(net.agrees)
+        #expect(net.known(at: observer, of: 3)?.health.checks?.version == 3)
+    }
+
+    @Test("check evidence: failed checks reach all members within a beat, whichever link is broken", arguments: [0, 3], 1...2)
+    func failuresAroundBrokenLink(failing: Int, other: Int) {
+        let net = withEvidence(seed: 1, broken: [0, failing == 0 ? other : failing])
+        net.reports[failing].checks = .unpublished
+        net.beat()
+        #expect((0..<4).allSatisfy { net.known(at: $0, of: failing)?.health.checks?.state == .unpublished })
     }
 
     @Test("health reports: updates that the tree loses are found by comparison")

@@ -44,6 +44,8 @@ import Testing
         (plain.schema, plain.hasCaughtUp) = (hasSchema ? Self.health(of: 0..<2) : nil, hasSchema)
         var health = plain
         health.checks = evidence
+        (health.checks?.incarnation, health.checks?.isChange, health.checks?.leaves) = (9, hasSchema, !hasSchema)
+        if evidence == .unpublished { health.checks?.failures = Array(1...UInt32(CheckEvidence.failureLimit)) }
         #expect(try Self.decoded(health) == health && Self.decoded(plain) == plain)
         #expect(health.change(since: plain) == .serious && health.change(since: health) == (evidence == .unpublished ? .serious : .none))
         // Release 0.5.0 reads only the lowest bit of the flags, which follow the record's length and the empty build.
@@ -53,6 +55,13 @@ import Testing
         bytes[2] &= 1
         var reader = ByteReader(bytes)
         #expect(try NodeHealth(from: &reader) == plain)
+    }
+
+    @Test("check evidence: that of release 0.6.0 is read, which has a version only if it is current")
+    func releasedEvidence() throws {
+        var (version, nothing) = (ByteReader([5] as [UInt8]), ByteReader([] as [UInt8]))
+        #expect(try CheckEvidence(.current, from: &version) == .current(version: 5))
+        #expect(try CheckEvidence(.unpublished, from: &nothing) == .unpublished)
     }
 
     @Test("schema health: a member has exactly the changes that its report shows, and others are unknown")

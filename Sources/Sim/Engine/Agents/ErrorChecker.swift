@@ -39,15 +39,13 @@ final class ErrorChecker {
         let isDue = now - lastCause(at: host) >= Self.readyTime
         findings.count(.errors, isInForce: isDue)
         guard let error, !host.isRemoved else { return }
-        let fault: KnownFault? = history.hasBrokenLink(host) && host.isReady ? .indirectHostUnknown : nil
         if isDue, !(mayRefuse && !problems.isEmpty) {
-            findings.violated(
-                .errors, "node:\(host.index) \(error), which no fault explains" + problems.map { "; \($0.text)" }.joined(), known: fault)
+            findings.violated(.errors, "node:\(host.index) \(error), which no fault explains" + problems.map { "; \($0.text)" }.joined())
         } else if let since = silent[host.index]?.since, now - since > HealthSettings().behind + Self.reportTime {
             let hasLacked = now - lackedAt[host.index] <= FaultHistory.catchUpTime
             let isCatchingUp = !host.isReady && hasLacked && !history.isPast(history.latest(\.thinLinkAt))
             let detail = "node:\(host.index) \(error) since \(since), and has no health problem"
-            findings.violated(.errors, detail, known: isCatchingUp ? .silentCatchUp : fault)
+            findings.violated(.errors, detail, known: isCatchingUp ? .silentCatchUp : nil)
         }
     }
 

@@ -23,7 +23,7 @@ final class FaultHistory {
     struct Host {
         /// It was paused, slow or removed, its links were bad, its database was replaced, or it shared its actor ID.
         var trouble = Outage()
-        var faultyDiskAt = Instant.distantPast
+        var faultyDisk = Outage()
         var thinLinkAt = Instant.distantPast
         var pausedTableAt = Instant.distantPast
         /// It had other schema files than a peer.
@@ -36,6 +36,8 @@ final class FaultHistory {
         var awayAt = Instant.distantPast
         /// When it began to leave.
         var leftAt = Instant.distantPast
+        /// When the process ended that began to leave then. Later ones may have failed to start.
+        var stoppedAt = Instant.distantPast
         var isLeaving = false
         /// When its last two processes started, the earlier one first.
         var starts = [Instant.distantPast, .distantPast]
@@ -46,6 +48,7 @@ final class FaultHistory {
         /// A fault may have changed or lost parts of its database.
         var isCorrupted = false
 
+        var faultyDiskAt: Instant { faultyDisk.lastAt }
         /// It could not apply the transactions of some table.
         var holdsTablesAt: Instant { max(pausedTableAt, rolloutAt) }
     }
@@ -54,7 +57,6 @@ final class FaultHistory {
     struct Link {
         /// No working host could relay around a cut.
         var severed = Outage()
-        var cut = Outage()
         /// The other host ran, and some path led to it.
         var reachedAt = Instant.zero
     }
@@ -124,13 +126,6 @@ final class FaultHistory {
     /// Hosts may refuse each other's transactions for good.
     var hasExpiredTombstones: Bool { expiry.map { $0 <= now } ?? false }
 
-    /// Whether a link, or any link of the observer, has been cut for longer than the bound.
-    func hasBrokenLink(_ observer: SimulatedHost, to host: SimulatedHost? = nil) -> Bool {
-        (host.map { [self[observer, $0]] } ?? links[observer.index]).contains {
-            !isPast($0.cut.lastAt) && $0.cut.lastAt - $0.cut.start >= Self.bound
-        }
-    }
-
     func hasClone(_ host: SimulatedHost) -> Bool { machines.contains { $0 !== host && $0.identity == host.identity } }
 
     // MARK: Events
@@ -175,6 +170,7 @@ final class FaultHistory {
     func awaitsOperator(_ host: SimulatedHost) { hosts[host.index].trouble.extend(to: now) }
 
     func processEnds(at host: SimulatedHost) {
+        if self[host].stoppedAt < self[host].leftAt { hosts[host.index].stoppedAt = now }
         sample()
         noteAbsence(of: host)
     }
@@ -224,7 +220,7 @@ final class FaultHistory {
             let index = machine.index
             if machine.isRemoved || hasClone(machine) { hosts[index].trouble.extend(to: now) }
             if machine.isStalled { hosts[index].trouble.extend(to: now, longestBackoff: Self.catchUpTime) }
-            if !machine.diskFaults.isEmpty { hosts[index].faultyDiskAt = now }
+            if !machine.diskFaults.isEmpty { hosts[index].faultyDisk.extend(to: now) }
             let rates = [machine.settings.machine.uplink, machine.settings.machine.downlink]
             if rates.contains(where: { $0 ?? .max <= Self.fastestThinLink }) { hosts[index].thinLinkAt = now }
             if hasRollout { hosts[index].rolloutAt = now }
@@ -257,7 +253,7 @@ final class FaultHistory {
         case let second as SecondClusterAction: trouble(second.nodes)
         case let pause as PauseAction: trouble(pause.nodes, for: Self.catchUpTime)
         case let slowdown as SlowAction: trouble(slowdown.nodes, for: Self.catchUpTime)
-        case let disk as DiskAction: for node in disk.nodes { hosts[node].faultyDiskAt = now }
+        case let disk as DiskAction: for node in disk.nodes { hosts[node].faultyDisk.extend(to: now) }
         case let loop as ListenerFailureAction: for node in loop.nodes { hosts[node].failsToStartAt = now }
         case is TablePauseAction: for index in hosts.indices { hosts[index].pausedTableAt = now }
         default: break
@@ -277,7 +273,6 @@ final class FaultHistory {
                     parts = parts.map { $0 == parts[left] ? parts[right] : $0 }
                 }
                 guard !isWhole(left, right) else { continue }
-                links[left][right].cut.extend(to: now)
                 if !relays.contains(where: { $0 != left && $0 != right && isWhole(left, $0) && isWhole($0, right) }) {
                     links[left][right].severed.extend(to: now)
                 }

@@ -7,15 +7,17 @@ import PatinaSimMeasures
 /// clients have done, and what a host answers.
 ///
 /// - An instance is served if it is healthy and its host has been reachable for the bound.
-/// - It is not served once it has been unhealthy, or its host has been unreachable, for the bound. The exception is a last known instance
-///   of a doubted host, for a limited time, in an answer that has no other.
+/// - It is not served once it has been unhealthy, or its host has been unreachable, for the bound. The exceptions are those of an agent
+///   that may be restarting, and the last known ones of an isolated host, for a limited time, in an answer that has no other.
 final class ServiceChecker {
     /// How long hosts stay doubted after an isolation has ended.
     private static let returnTime = Duration.seconds(20)
+    /// The time in which the hosts learn that an agent has stopped.
+    private static let noticeTime = Duration.seconds(3)
 
     private enum Expectation {
         case served
-        /// Its host is restarting, which must not leave the answer empty.
+        /// Its host is restarting, which must not take it out.
         case bridged
         case omitted(reason: String)
         /// A fault allows either answer.
@@ -31,8 +33,6 @@ final class ServiceChecker {
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[Int]: Instant] = [:]
-    /// The last known fault in each observer's answers about each host. Its effect outlasts its cause for a moment. Never iterated.
-    private var marks: [[Int]: (fault: KnownFault, at: Instant)] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
         (self.findings, history, self.hosts, self.services, self.mayDiffer) = (findings, findings.history, hosts, services, mayDiffer)
@@ -65,8 +65,7 @@ final class ServiceChecker {
                 case .served, .bridged:
                     if isSample { findings.count(.liveInstances, isInForce: true) }
                     findings.outcome.liveInstances += 1
-                    if !hasCertain { findings.outcome.bridgedRestarts += 1 }
-                    if case .bridged = expectation, answer?.isEmpty == false { continue }
+                    if case .bridged = expectation { findings.outcome.bridgedRestarts += 1 }
                     guard !isServed else { continue }
                     let what = answer == nil ? "gives an error for" : "does not serve"
                     violated(.liveInstances, by: observer, about: host, "\(what) the healthy instance of \(service) on node:\(host.index)")
@@ -75,8 +74,10 @@ final class ServiceChecker {
                     let key = [observer.index, host.index, number]
                     if isServed { excused[key] = excused[key] ?? now } else if !excused.isEmpty { excused[key] = nil }
                     let isDoubted =
-                        isServed && !hasCertain && mayDoubt(host, at: observer)
-                        && !history.isPast(excused[key] ?? now, by: observer.settings.availability.lastKnownTime)
+                        isServed
+                        && (mayBeRestarting(host, at: observer)
+                            || !hasCertain && mayBeIsolated(observer)
+                                && !history.isPast(excused[key] ?? now, by: observer.settings.availability.lastKnownTime))
                     if isSample { findings.count(.deadInstances, isInForce: !isDoubted) }
                     guard isServed, !isDoubted else { continue }
                     violated(
@@ -99,12 +100,8 @@ final class ServiceChecker {
         let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
         let isCatchingUp = check == .liveInstances && history.hasExpiredTombstones && !(observer.isReady && host.isReady)
         guard mayDiffer, !isCatchingUp, differ(withholds ? "id || status" : "id") else {
-            let fault = KnownFault(behind: check, at: observer, about: host, history) { differ("id || status") }
-            let pair = [observer.index, host.index]
-            if let fault { marks[pair] = (fault, now) }
-            // The peers doubt a host until it has worked off its backlog.
-            if fault == .catalogBehindBacklog { marks[[host.index, observer.index]] = (.catalogBehindBacklog, now + FaultHistory.bound) }
-            return findings.violated(check, detail, known: marks[pair].flatMap { now - $0.at <= FaultHistory.catchUpTime ? $0.fault : nil })
+            let isLate = check == .deadInstances && isStillProbing(host, at: observer)
+            return findings.violated(check, detail, known: isLate ? .isolationNoticedLate : nil)
         }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
@@ -130,7 +127,9 @@ final class ServiceChecker {
             guard isInTouch, history.isPast(state.starts[0]), !services[host.index].lacksOwnRows else { return .exempt(.deadInstances) }
             return .omitted(reason: "which has been unhealthy or absent since \(truth.since - SimulatedInstance.checkTime)")
         }
-        guard isInTouch, isUpToDate(observer), history.isPast(state.faultyDiskAt),
+        // A faulty disk keeps an instance from recovering, but takes none away that was served.
+        let wasServed = max(truth.since, host.upSince + FaultHistory.catchUpTime) + FaultHistory.bound < state.faultyDisk.start
+        guard isInTouch, isUpToDate(observer), history.isPast(state.faultyDiskAt) || wasServed && state.awayAt < host.upSince,
             history.isPast(state.crashedAt, by: FaultHistory.catchUpTime)
         else { return .exempt(.liveInstances) }
         if history.isPast(state.awayAt, by: FaultHistory.catchUpTime) { return .served }
@@ -150,13 +149,13 @@ final class ServiceChecker {
             && history.isPast(history[observer].faultyDiskAt, by: observer.settings.sync.maximumInterval)
     }
 
-    /// Whether the host may be restarting, may have a full disk, or may be lost in an isolation, or the observer may be out of date.
-    private func mayDoubt(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
+    private func mayBeRestarting(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
         let state = history[host]
-        if !history.isPast(state.leftAt, by: observer.settings.availability.restartTime) || !history.isPast(state.faultyDiskAt) {
-            return true
-        }
-        // A doubt lasts while the members return, and one that is only suspected adds to it.
+        return state.stoppedAt < state.leftAt || now - state.stoppedAt < observer.settings.availability.restartTime + Self.noticeTime
+    }
+
+    /// A doubt lasts while the members return, and one that is only suspected adds to it.
+    private func mayBeIsolated(_ observer: SimulatedHost) -> Bool {
         let lost = hosts.count { other in
             guard other !== observer else { return false }
             return !history.isPast(
@@ -164,50 +163,11 @@ final class ServiceChecker {
         }
         return !isUpToDate(observer) || lost >= 2
     }
-}
 
-extension KnownFault {
-    /// The known fault that explains a wrong answer about a host's instance, if any.
-    fileprivate init?(
-        behind check: HostCheck, at observer: SimulatedHost, about host: SimulatedHost, _ history: FaultHistory, rowsDiffer: () -> Bool
-    ) {
-        var isBehind: Bool {
-            guard !history.isPast(history[observer, host].reachedAt) else { return false }
-            // What was held back is applied after the fault, and not all at once.
-            let heldAt = history[observer].holdsTablesAt
-            if host !== observer || host.writer != host.index, !history.isPast(heldAt), history.now - heldAt >= Referee.checkInterval {
-                return true
-            }
-            if check == .deadInstances { return rowsDiffer() }
-            // Either host may also wait for its first sync, or the evidence of the checks may queue behind versions.
-            let ledgers = [observer, host].compactMap(\.ledger)
-            return !observer.isReady || !host.isReady || ledgers.contains { $0.fingerprint != ledgers[0].fingerprint }
-        }
-        // A host probes one member in each period.
-        var isStillProbing: Bool {
-            let (reachedAt, lost) = (
-                history[observer, host].reachedAt, history.links[observer.index].count { history.isPast($0.reachedAt) }
-            )
-            return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
-                && observer.aliveMembers.contains { $0.actor == host.identity }
-        }
-        // A host that cannot reach its bootstrap address tries one down member at a time, at random.
-        var isUnmet: Bool { history.hasBrokenLink(host) && !observer.aliveMembers.contains { $0.actor == host.identity } }
-        if check == .deadInstances, !history.isPast(history[host].failsToStartAt, by: .seconds(3)) {
-            self = .startLoopRenewsDoubt
-        } else if check == .deadInstances, isStillProbing {
-            self = .isolationNoticedLate
-        } else if check == .liveInstances, history.hasBrokenLink(observer, to: host) || isUnmet {
-            self = .indirectHostUnknown
-        } else if !history.isPast(history[observer].holdsTablesAt), isBehind {
-            self = .catalogWithheld
-        } else if !history.isPast(max(history[observer].thinLinkAt, history[host].thinLinkAt)), isBehind {
-            self = .catalogBehindBacklog
-        } else if check == .liveInstances, history.hasExpiredTombstones, isBehind {
-            // Such a long absence leaves a backlog too, and rules out a snapshot.
-            self = .catalogBehindBacklog
-        } else {
-            return nil
-        }
+    /// A host probes one member in each period.
+    private func isStillProbing(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
+        let (reachedAt, lost) = (history[observer, host].reachedAt, history.links[observer.index].count { history.isPast($0.reachedAt) })
+        return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
+            && observer.aliveMembers.contains { $0.actor == host.identity }
     }
 }

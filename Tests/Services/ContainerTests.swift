@@ -21,7 +21,7 @@ import Testing
         let text = """
             {"Name": "/box", "State": {\(state)}, "HostConfig": {"NetworkMode": "\(mode)"},
             "Config": {"Image": "example.com:5000/team/shop:1", "Labels": \(String(decoding: object.json(), as: UTF8.self)),
-            "Env": [\(variables)], "ExposedPorts": {"80/tcp": {}}, "StopTimeout": 10, "StopSignal": "15"},
+            "Env": [\(variables)], "ExposedPorts": {"80/tcp": {}}, "StopSignal": "15"},
             "NetworkSettings": {"Ports": {\(ports)}, "Networks": {"\(mode)": {"IPAddress": "10.1.0.2", "Gateway": "10.1.0.1"}}}}
             """
         return Array(text.utf8)
@@ -176,6 +176,7 @@ import Testing
         let document = try #require(services(response("SERVICE_NAME=web SERVICE_CHECK_TCP=true")).first).document
         #expect(try ServiceDefinition(stored: document).document.json() == document.json())
         #expect(try ServiceDefinition(stored: document).container?["ID"] == .string("c1"))
+        #expect(try ServiceDefinition(stored: document).checks.map(\.isOfContainer) == [true, true])
         #expect(throws: RegistryError.self) { try ServiceDefinition(document) }
     }
 

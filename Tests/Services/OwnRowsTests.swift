@@ -224,17 +224,19 @@ import Testing
         }
     }
 
-    @Test("own rows: another host of the same name is reported, and the two do not overwrite each other's rows forever")
+    @Test("own rows: another host of the same name is reported, and its rows are overwritten only once it is down")
     func namesakes() async throws {
         try await withDefinitions { path in
-            let host = try RegisteredHost(path: path)
+            let host = try RegisteredHost(path: path, rounds: .init(), now: { .zero })
             let own = ScriptedBackend().actor
             try host.tables.show(own, host: "h", address: "10.0.0.1:1")
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.1:2")
+            await host.registry.checkHostNames()
+            // On one machine, that does no harm without services.
+            #expect(host.registry.problems.withLock { $0 } == [])
             try await host.register(Self.web)
             await host.registry.checkHostNames()
-            // On one machine both are where the name says.
-            #expect(host.registry.problems.withLock { $0 } == [])
+            #expect(host.registry.problems.withLock { $0.count } == 1)
             try host.tables.show(ActorID(high: 1, low: 2), host: "h", address: "10.0.0.2:1")
             await host.registry.checkHostNames()
             #expect(host.registry.problems.withLock { $0.first }?.contains("another host, at 10.0.0.2, is also named h") == true)

@@ -3,19 +3,46 @@
 import contextlib
 import json
 import re
+import socket
 import sqlite3
+import struct
+import threading
+import time
 
 from docker_stand_in import Docker
 from support import CatalogAgent, Client, Failure, Workspace, check, check_equal, run, wait_until
 
 WEB = {"SERVICE_NAME": "web"}
+PROBED = WEB | {"SERVICE_CHECK_TCP": "true", "SERVICE_CHECK_INTERVAL": "1s"}
+CRITICAL_AFTER = 20
+
+
+class Listener:
+    """Accepts connections, and treats each as `conduct` says: hold, greet, close or reset."""
+
+    def __init__(self, address: str) -> None:
+        self.conduct = "hold"
+        self.socket = socket.create_server((address, 0))
+        self.port: int = self.socket.getsockname()[1]
+        threading.Thread(target=self.serve, daemon=True).start()
+
+    def serve(self) -> None:
+        while True:
+            with self.socket.accept()[0] as connection, contextlib.suppress(ConnectionError):
+                if self.conduct == "hold":
+                    connection.recv(1)
+                elif self.conduct == "greet":
+                    connection.sendall(b"hello")
+                elif self.conduct == "reset":
+                    connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
 
 
 class DockerHost(CatalogAgent):
     def __init__(self, workspace: Workspace, uses_tcp: bool = False) -> None:
         super().__init__(workspace, "hub", lines='host_name = "hub"')
         self.docker = Docker(workspace.directory / "engine.sock")
-        self.configure("containers", f'socket = "{self.docker.url if uses_tcp else self.docker.socket}"', "critical_after_secs = 20")
+        engine = self.docker.url if uses_tcp else self.docker.socket
+        self.configure("containers", f'socket = "{engine}"', f"critical_after_secs = {CRITICAL_AFTER}")
         self.metrics_port = self.add_listener("telemetry.prometheus", "bind_addr")
         self.start()
         wait_until(lambda: self.docker.streams, 30, "the agent follows the events")
@@ -81,14 +108,18 @@ def test_life_cycle(workspace: Workspace) -> None:
     docker.change("one", "start", Status="running", StartedAt="second")
     host.expect({9002: True}, "after a restart with another port")
     docker.change("one", "kill", "3")
-    host.expect({}, "while the container stops")
+    host.expect({9002: False}, "while the container stops")
+    wait_until(lambda: host.client().scalar("SELECT status = 'critical' FROM consul_checks"), 30, "the stop is stored")
+    host.kill()
+    host.start()
+    wait_until(lambda: len(docker.streams) > 1, 30, "the new process follows the events")
     host.wait_for_read("one", "health_status: healthy")
-    check_equal(host.health(), {}, "although it still runs")
+    host.expect({9002: False}, "after a restart of the agent, although it still runs")
     docker.change("one", "start", StartedAt="third")
     host.expect({9002: True}, "after the next start")
     docker.change("one", "die", Status="exited", ExitCode=0)
     host.expect({}, "after a clean exit")
-    check_equal(docker.reads("plain"), 1, "the reads of a container without labels")
+    check_equal(docker.reads("plain"), 2, "the reads of a container without labels by two processes")
 
     docker.run("sidecar", 0, WEB | {"SERVICE_CHECK_DEREGISTER_AFTER": "1ms"}, f"container:{docker.containers['plain']['Id']}")
     host.expect({9000: True}, "in another container's network")
@@ -110,7 +141,7 @@ def test_life_cycle(workspace: Workspace) -> None:
 
 
 def test_outages(workspace: Workspace) -> None:
-    """A failed listing keeps the services until their checks expire, and changes without an event or an agent are found."""
+    """Changes are found although the listing fails, or there is no event or no agent."""
     host = DockerHost(workspace, uses_tcp=True)
     docker = host.docker
     for port in (9001, 9002, 9003):
@@ -121,7 +152,7 @@ def test_outages(workspace: Workspace) -> None:
     docker.send(b"")
     host.expect_problems("cannot list the containers: HTTP status 404")
     check_equal(host.metric("engine_up"), 0, "the metric")
-    host.expect({9001: False, 9002: False, 9003: False}, "after a long outage")
+    host.expect({9001: False, 9002: True, 9003: True}, "when only an event says that one has ended")
     del docker.containers["web-9001"]
     docker.failures = {"/events": (403, b"Forbidden"), "/containers/json": (500, b"Stuck")}
     host.expect({9002: True, 9003: True}, "when only inspections work")
@@ -139,6 +170,46 @@ def test_outages(workspace: Workspace) -> None:
     host.edit(f'socket = "{docker.url}"', "")
     host.start()
     host.expect({9005: True}, "without containers.socket")
+
+
+def test_engine_away(workspace: Workspace) -> None:
+    """Without the engine, a container follows its probe or keeps its state, unless the agent was down for long too."""
+    host, listener = DockerHost(workspace), Listener("127.0.0.1")
+    host.docker.run("probed", listener.port, PROBED)
+    host.docker.run("plain", 9001, WEB)
+    healthy = {listener.port: True, 9001: True}
+    host.expect(healthy, "after the start")
+    host.docker.failures["/"] = (500, b"Stuck")
+    end = time.monotonic() + CRITICAL_AFTER + 2
+    while time.monotonic() < end:
+        check_equal(host.health(), healthy, "without the engine")
+        time.sleep(0.5)
+    check_equal(host.terminate(30)[0], 0, "the exit code")
+    host.start()
+    listener.conduct = "close"
+    host.expect({listener.port: False, 9001: True}, "after a restart of the agent and a failure of the application")
+    listener.conduct = "hold"
+    host.expect(healthy, "after its recovery")
+    check_equal(host.terminate(30)[0], 0, "the exit code")
+    time.sleep(CRITICAL_AFTER)
+    host.start()
+    host.expect({listener.port: False, 9001: False}, "after a long absence, in which the ports may have changed hands")
+    host.docker.failures = {}
+    host.expect(healthy, "with the engine")
+
+
+def test_probes(workspace: Workspace) -> None:
+    """A check probes the published address, and fails if a proxy accepts the connection only to end it."""
+    host, local, published = DockerHost(workspace), Listener("127.0.0.1"), Listener("127.0.0.2")
+    host.kill()
+    host.edit(f'bind_addr = "127.0.0.1:{host.gossip_port}"', f'bind_addr = "0.0.0.0:{host.gossip_port}"')
+    host.configure("gossip", f'external_addr = "127.0.0.2:{host.gossip_port}"')
+    for name, listener in (("local", local), ("published", published)):
+        host.docker.add(name, listener.port, PROBED)
+    host.start()
+    for conduct, passes in (("hold", True), ("close", False), ("greet", True), ("reset", False)):
+        published.conduct = conduct
+        host.expect({local.port: False, published.port: passes}, f"when the conduct is {conduct}")
 
 
 def test_unreachable_ports(workspace: Workspace) -> None:

@@ -112,6 +112,10 @@ def test_from_nothing_to_traefik(workspace: Workspace) -> None:
         guide.step()
         check_equal(guide.blocks, [], "the blocks that were not run")
         expect(first, "web", {first.name: True}, "after a clean stop")
+        # Podman cannot inspect a container while it exports it. This outlasts `containers.critical_after_secs`.
+        export = first.daemon("sh", "-c", "podman export web | { sleep 40; cat >/dev/null; }")
+        while export.exit_code is None:
+            check("10.0.0.1" in second.shell("curl -sf 127.0.0.1:8500/v1/health/service/web?passing; sleep 1"), "web during an export")
         twice = "curl -s -H 'Host: web.example.com' http://10.0.0.1/ http://10.0.0.1/"
         wait_until(lambda: second.shell(twice) == "Hello from host-1\n" * 2, 30, "Traefik uses only the first host")
 
@@ -126,7 +130,7 @@ def test_from_nothing_to_traefik(workspace: Workspace) -> None:
         change("podman kill api", False)
         change("podman rm api", None)
         for unit in ("patina", "patina-podman.socket"):
-            change(start % "", True)
+            change(start % "-e SERVICE_CHECK_TCP=true -e SERVICE_CHECK_INTERVAL=1s", True)
             change(f"systemctl stop {unit}; podman kill api; podman wait api; systemctl start {unit}", False)
             change("podman start api", True)
             # The catalog omits a host whose agent has left.

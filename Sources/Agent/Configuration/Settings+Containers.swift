@@ -1,4 +1,6 @@
+import PatinaIO
 import PatinaProtocol
+import PatinaRuntime
 import PatinaServices
 
 extension Settings {
@@ -21,7 +23,7 @@ extension Settings {
         ) { (reader, key, new) throws(ConfigurationError) in new.services.containers.network = try reader.string(key) },
         Setting(
             "containers.critical_after_secs", ours: true, "30",
-            "seconds after the last successful read of a container at which its services become critical, 20 to 86400"
+            "seconds without an agent after which a container is critical until it is read again, 20 to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.duration(key, in: 20...86_400) { new.services.containers.criticalAfter = .seconds(seconds) }
         },
@@ -29,15 +31,22 @@ extension Settings {
 }
 
 extension AgentConfiguration {
-    func containerWatcher(for registry: ServiceRegistry) -> ContainerWatcher {
-        var settings = services.containers
-        var advertised = gossip.external ?? gossip.bind
-        if case .ip(let address) = ServiceAddress(services.node.address) { advertised = address }
-        settings.ownAddresses = [advertised.ipv4, gossip.external?.ipv4, gossip.bind.ipv4].compactMap { $0 }
-        let isIPv6 = advertised.ipv4 == nil && !advertised.isUnspecified
-        if isIPv6 { settings.hostAddress = advertised }
-        // Behind NAT, the host may be unable to reach its own advertised address.
-        if !gossip.bind.isUnspecified, (gossip.bind.ipv4 == nil) == isIPv6 { settings.hostAddress = gossip.bind }
-        return ContainerWatcher(services.engine.map { EngineClient($0) }, registry: registry, settings: settings)
+    /// - Parameter advertised: returns the current gossip address.
+    func containerWatcher(for registry: ServiceRegistry, advertised: @escaping @Sendable () -> Address) -> ContainerWatcher {
+        var configured: Address?
+        if case .ip(let address) = ServiceAddress(services.node.address) { configured = address }
+        return ContainerWatcher(services.engine.map { EngineClient($0) }, registry: registry) { [configured] in
+            var settings = services.containers
+            settings.ownAddresses = [configured?.ipv4, gossip.external?.ipv4, gossip.bind.ipv4].compactMap { $0 }
+            settings.hostAddress = localAddress(for: configured ?? advertised())
+            return settings
+        }
+    }
+
+    /// Where connections to a published address arrive. Behind NAT, the host may be unable to reach that address itself.
+    private func localAddress(for published: Address) -> Address {
+        guard !published.isOfThisMachine else { return published }
+        let candidates = [gossip.bind, Sockets.source(towards: published)].compactMap { $0 }
+        return candidates.first { !$0.isUnspecified && ($0.ipv4 == nil) == (published.ipv4 == nil) } ?? published
     }
 }

@@ -68,7 +68,7 @@ struct AgentListeners: Sendable {
             syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
         // Peers wait for this before they trust the host's services, and so does its own catalog.
         await registry.restore()
-        let containers = configuration.containerWatcher(for: registry)
+        let containers = configuration.containerWatcher(for: registry) { node.gossipAddress }
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,

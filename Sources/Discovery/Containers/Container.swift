@@ -1,4 +1,3 @@
-import PatinaCore
 import PatinaJSON
 
 /// What the engine reports about one container.
@@ -11,7 +10,6 @@ struct Container: Sendable {
         case stopped
     }
 
-    private static let (defaultStopTimeout, stopTimeoutLimit): (Int64, Int64) = (10, 86_400)
     /// Linux's numbers of the signals that images use to stop.
     private static let signals: [Substring: Int64] = [
         "HUP": 1, "INT": 2, "QUIT": 3, "KILL": 9, "USR1": 10, "USR2": 12, "TERM": 15, "WINCH": 28, "PWR": 30, "RTMIN+3": 37,
@@ -23,7 +21,6 @@ struct Container: Sendable {
     /// Tells the runs of one container apart. It is never compared with a clock.
     let startedAt: String
     let stopSignal: Int64?
-    let stopTimeout: Duration
     let labels: ServiceLabels
     let exposedPorts: [ContainerPort]
     var network: ContainerNetwork
@@ -38,8 +35,6 @@ struct Container: Sendable {
         (self.name, image, startedAt) = (name, configuration["Image"]?.string ?? "", state["StartedAt"]?.string ?? "")
         let signal = configuration["StopSignal"]?.string ?? ""
         stopSignal = Self.signal(signal.isEmpty ? "TERM" : signal)
-        let timeout = configuration["StopTimeout"]?.integer ?? Self.defaultStopTimeout
-        stopTimeout = .seconds(timeout < 0 ? Self.stopTimeoutLimit : min(timeout, Self.stopTimeoutLimit))
         labels = ServiceLabels(configuration)
         exposedPorts = configuration.entries(of: "ExposedPorts").compactMap { ContainerPort($0.key) }
         network = ContainerNetwork(document)

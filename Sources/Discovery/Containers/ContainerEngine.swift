@@ -69,13 +69,12 @@ extension ContainerEngine {
 /// A hint that a container may have changed.
 struct ContainerEvent: Equatable, Sendable {
     /// Other actions are frequent and change nothing, such as the `exec_start` of each health check.
-    private static let actions: Set<Substring> = [
-        "start", "restart", "kill", "oom", "die", "died", "stop", "cleanup", "destroy", "remove", "pause", "unpause", "rename",
-        "health_status",
-    ]
+    private static let actions = ends.union(["start", "restart", "kill", "oom", "cleanup", "pause", "unpause", "rename", "health_status"])
+    private static let ends: Set<Substring> = ["die", "died", "stop", "destroy", "remove"]
 
     let id: String
     let isStart: Bool
+    let isEnd: Bool
     /// The signal that Docker has sent. Podman does not report it.
     let signal: Int64?
 
@@ -84,7 +83,7 @@ struct ContainerEvent: Equatable, Sendable {
             let action = event["Action"]?.string?.prefix(while: { $0 != ":" }), Self.actions.contains(action),
             let id = event["Actor"]?["ID"]?.string, Container.isIdentifier(id)
         else { return nil }
-        (self.id, isStart) = (id, action == "start")
+        (self.id, isStart, isEnd) = (id, action == "start", Self.ends.contains(action))
         signal = action == "kill" ? event["Actor"]?["Attributes"]?["signal"]?.string.flatMap(Container.signal) : nil
     }
 }

@@ -6,7 +6,9 @@ struct ContainerGoal: Sendable {
     enum Intent: Sendable {
         case register(ServiceDefinition)
         /// The container has crashed. Its ports are no longer known, so only an existing registration stays.
-        case keep(since: Instant)
+        case keep(for: Duration)
+        /// It was told to stop, and still runs. The registration records that for the next process, because the engine does not.
+        case stop
         case deregister
     }
 
@@ -14,21 +16,16 @@ struct ContainerGoal: Sendable {
     let container: String
     let intent: Intent
     let result: CheckResult
-    /// When the engine reported this. The TTL of the check counts from then.
-    let readAt: Instant
 
     var definition: ServiceDefinition? { if case .register(let definition) = intent { definition } else { nil } }
-    private var check: String { ContainerServices.stateCheck(of: service) }
+    var check: String { ServiceRegistry.containerCheck(of: service) }
 
-    /// Passes the result to the check without waiting for the database. A held writer therefore lets no TTL expire, and peers learn of a
-    /// failure that cannot be stored from the host's `CheckEvidence`.
+    /// Passes the result to the check without waiting for the database, so that peers also learn of a failure that cannot be stored.
     func note(in registry: isolated ServiceRegistry) {
         guard let stored = registry.services[service], stored.container != nil, let old = registry.checks[check] else { return }
         // Another application may have the previous address by now.
         let hasMoved = definition.map { $0.container != stored.container || $0.address != stored.address || $0.port != stored.port } == true
-        let now = registry.backend.now
-        let result = hasMoved ? CheckResult(.critical, "The container has restarted or moved") : result(of: old.definition, at: now)
-        registry.checks[check]?.heardAt = readAt
+        let result = hasMoved ? CheckResult(.critical, "The container has restarted or moved") : result
         registry.checks[check]?.found = result
         registry.given.note(result, of: check)
         guard result.status != old.result.status else { return }
@@ -40,7 +37,7 @@ struct ContainerGoal: Sendable {
     /// Registers or deregisters the service if that is necessary.
     func writeService(in registry: isolated ServiceRegistry) async throws(RegistryError) {
         if var definition {
-            guard !isRegistered(definition, in: registry) else { return }
+            guard stored(in: registry)?.document.json() != definition.document.json() else { return }
             if let origin = registry.services[service]?.container, origin != definition.container {
                 // The results of the previous run say nothing about this one. The registration starts the probes again.
                 for probe in definition.checks.dropFirst() where registry.checks[probe.id]?.definition.serviceID == service {
@@ -50,16 +47,18 @@ struct ContainerGoal: Sendable {
                 }
             }
             // One transaction then makes a new instance healthy. The journal does not store this status.
-            definition.checks[0].status = result(of: definition.checks[0], at: registry.backend.now).status
+            definition.checks[0].status = result.status
             return try await registry.register(definition, for: .caller)
+        }
+        if case .stop = intent {
+            guard let stored = stored(in: registry), let origin = stored.container, origin["Stopping"] == nil else { return }
+            return try await registry.register(stored.owned(by: origin.setting("Stopping", to: .boolean(true))), for: .caller)
         }
         await registry.enter(service)
         defer { registry.leave(service) }
         guard let origin = registry.services[service]?.container else { return }
-        if case .keep(let since) = intent {
-            guard let limit = GoDuration(origin["DeregisterAfter"]?.string ?? "")?.value, limit > .zero, readAt - since >= limit else {
-                return
-            }
+        if case .keep(let time) = intent {
+            guard let limit = GoDuration(origin["DeregisterAfter"]?.string ?? "")?.value, limit > .zero, time >= limit else { return }
         }
         do throws(RegistryError) { try await registry.remove(service) } catch {
             registry.noteUnstored(check)
@@ -67,16 +66,11 @@ struct ContainerGoal: Sendable {
         }
     }
 
-    /// The registry itself retries a result that it cannot store.
-    func writeResult(in registry: isolated ServiceRegistry) async { try? await registry.store(check, isShown: false) }
-
-    private func result(of check: CheckDefinition, at now: Instant) -> CheckResult {
-        if case .heartbeat(let timeout) = check.probe, now - readAt >= timeout { ServiceRegistry.expiredResult } else { result }
-    }
-
-    private func isRegistered(_ definition: ServiceDefinition, in registry: isolated ServiceRegistry) -> Bool {
-        guard var stored = registry.services[service] else { return false }
-        stored.checks = definition.checks.compactMap { registry.checks[$0.id]?.definition }
-        return stored.document.json() == definition.document.json()
+    /// The registration with its own checks, of which the container's state sorts first.
+    private func stored(in registry: isolated ServiceRegistry) -> ServiceDefinition? {
+        var stored = registry.services[service]
+        let checks = (registry.checkIDs[service] ?? []).sorted().compactMap { registry.checks[$0] }
+        stored?.checks = checks.filter { $0.kind == .service }.map(\.definition)
+        return stored
     }
 }

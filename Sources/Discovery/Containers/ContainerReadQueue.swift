@@ -1,7 +1,7 @@
 /// The containers that wait to be read.
 ///
 /// An event makes a read urgent, but only every second read may skip the queue. With a slow engine, the events of some containers would
-/// otherwise keep the others from being read until their checks expire.
+/// otherwise keep the others from being read.
 struct ContainerReadQueue {
     /// The one that has waited longest is last.
     private var order: [String] = []

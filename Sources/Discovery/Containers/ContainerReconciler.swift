@@ -6,20 +6,15 @@ import Synchronization
 ///
 /// It shares the registry's executor, so that a new state takes effect in one step. Each service is written by a task of its own.
 actor ContainerReconciler {
-    enum Limits {
-        /// A container that outlives its stop signal and its stop timeout by this long was not being stopped.
-        static let stopMargin = Duration.seconds(30)
-        static let retryPause = Duration.seconds(2)
-    }
+    private static let retryPause = Duration.seconds(2)
 
     /// A container that runs or has services.
     private struct Entry {
         /// Nil before it was read, and once it is gone.
         var container: Container?
-        var readAt = Instant.zero
         var services: [String] = []
-        /// The run whose stop the engine has announced.
-        var stop: (startedAt: String, until: Instant)?
+        /// The start time of the run whose stop the engine has announced.
+        var stoppedRun: String?
         var crashedAt: Instant?
         var refusal: ContainerError?
     }
@@ -28,7 +23,7 @@ actor ContainerReconciler {
     nonisolated let summary = Mutex<(services: Int, problems: [String: String])>((0, [:]))
     nonisolated var unownedExecutor: UnownedSerialExecutor { registry.unownedExecutor }
     private nonisolated let registry: ServiceRegistry
-    private let settings: ContainerSettings
+    private(set) var settings: ContainerSettings
     private var entries: [String: Entry] = [:]
     private var goals: [String: ContainerGoal] = [:]
     /// The services that are being written, and whether their goal has changed since that began.
@@ -38,6 +33,8 @@ actor ContainerReconciler {
     private var contenders: Set<String> = []
 
     init(_ registry: ServiceRegistry, _ settings: ContainerSettings) { (self.registry, self.settings) = (registry, settings) }
+
+    func use(_ settings: ContainerSettings) { self.settings = settings }
 
     var containers: [String] { entries.keys.sorted() }
 
@@ -49,7 +46,9 @@ actor ContainerReconciler {
     func restore() async {
         await registry.restore()
         for (service, definition) in await registry.services.sorted(by: { $0.key < $1.key }) {
-            if let id = definition.container?["ID"]?.string { entries[id, default: Entry()].services.append(service) }
+            guard let origin = definition.container, let id = origin["ID"]?.string else { continue }
+            entries[id, default: Entry()].services.append(service)
+            if origin["Stopping"] != nil { entries[id]?.stoppedRun = origin["StartedAt"]?.string }
         }
     }
 
@@ -57,15 +56,14 @@ actor ContainerReconciler {
     func update(_ id: String, to container: Container?) {
         entries[id, default: Entry()].container = container
         if let namespace = registeredNamespace(of: id) { entries[id]?.container?.stay(in: namespace) }
-        entries[id]?.readAt = registry.backend.now
         reconcile(id)
     }
 
     /// Docker reports a container as running until it has exited, so only its event shows that a stop has begun.
     func note(_ event: ContainerEvent) {
-        if event.isStart { entries[event.id]?.stop = nil }
+        if event.isStart { entries[event.id]?.stoppedRun = nil }
         guard let container = entries[event.id]?.container, let signal = event.signal, signal == container.stopSignal else { return }
-        entries[event.id]?.stop = (container.startedAt, registry.backend.now + container.stopTimeout + Limits.stopMargin)
+        entries[event.id]?.stoppedRun = container.startedAt
         reconcile(event.id)
     }
 
@@ -73,16 +71,16 @@ actor ContainerReconciler {
 
     private func reconcile(_ id: String) {
         guard var entry = entries[id] else { return }
-        var state = entry.container?.state ?? .stopped
-        if let stop = entry.stop, stop.startedAt == entry.container?.startedAt, entry.readAt < stop.until { state = .stopped }
+        let wasStopped = entry.stoppedRun == entry.container?.startedAt
         func goal(_ service: String, _ intent: ContainerGoal.Intent, _ result: CheckResult) -> ContainerGoal {
-            ContainerGoal(service: service, container: id, intent: intent, result: result, readAt: entry.readAt)
+            ContainerGoal(service: service, container: id, intent: intent, result: result)
         }
         let held = entry.services.filter { goals[$0]?.container ?? owner(of: $0) == id }
         var next: [ContainerGoal] = []
         entry.refusal = nil
         contenders.remove(id)
-        switch state {
+        switch entry.container?.state ?? .stopped {
+        case .up where wasStopped: next = held.map { goal($0, .stop, CheckResult(.critical, "The container was told to stop")) }
         case .up(let result):
             entry.crashedAt = nil
             do throws(ContainerError) {
@@ -91,11 +89,11 @@ actor ContainerReconciler {
             } catch {
                 entry.refusal = error
             }
-        case .crashed(let reason):
-            let since = entry.crashedAt ?? entry.readAt
+        case .crashed(let reason) where !wasStopped:
+            let since = entry.crashedAt ?? registry.backend.now
             entry.crashedAt = since
-            next = held.map { goal($0, .keep(since: since), CheckResult(.critical, reason)) }
-        case .stopped: break
+            next = held.map { goal($0, .keep(for: registry.backend.now - since), CheckResult(.critical, reason)) }
+        case .crashed, .stopped: break
         }
         for service in held where !next.contains(where: { $0.service == service }) {
             next.append(goal(service, .deregister, CheckResult(.critical, "The container no longer offers this service")))
@@ -157,13 +155,14 @@ actor ContainerReconciler {
             do throws(RegistryError) {
                 try await goal.writeService(in: registry)
                 noteResult(of: service)
-                if writing[service] == false || goals[service]?.definition != nil { await goal.writeResult(in: registry) }
+                // The registry itself retries a result that it cannot store.
+                if writing[service] == false || goals[service]?.definition != nil { try? await registry.store(goal.check, isShown: false) }
                 writeErrors[service] = nil
             } catch {
                 writeErrors[service] = ContainerError(error.description)
                 report(goal.container)
                 // A refused registration is tried again when the container is next read.
-                if error.kind == .failed { writing[service] = await registry.backend.sleep(for: Limits.retryPause) }
+                if error.kind == .failed { writing[service] = await registry.backend.sleep(for: Self.retryPause) }
             }
         }
         writing[service] = nil

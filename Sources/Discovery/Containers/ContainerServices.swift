@@ -22,10 +22,7 @@ struct ContainerServices {
 
     private var labels: ServiceLabels { container.labels }
 
-    /// The ID of the TTL check that mirrors the state of a service's container.
-    static func stateCheck(of service: String) -> String { "container:\(service)" }
-
-    /// The first check of each service is its `stateCheck`. The problem says why Traefik cannot route to them.
+    /// The first check of each service mirrors the container's state. The problem says why Traefik cannot route to them.
     func definitions() throws(ContainerError) -> (services: [ServiceDefinition], problem: ContainerError?) {
         guard labels.asksForRegistration(settings) else { return ([], nil) }
         if let fault = labels.fault { throw fault }
@@ -93,7 +90,7 @@ struct ContainerServices {
             meta.append(.init(key, .string(entry.value)))
         }
         let state = JSONValue.members(
-            ("CheckID", .string(Self.stateCheck(of: service))), ("Name", .string("Container state")),
+            ("CheckID", .string(ServiceRegistry.containerCheck(of: service))), ("Name", .string("Container state")),
             ("TTL", .string("\(settings.criticalAfter.components.seconds)s")))
         let document = JSONValue.members(
             ("ID", .string(service)), ("Name", .string(name)), ("Address", .string(endpoint.address?.host ?? "")),

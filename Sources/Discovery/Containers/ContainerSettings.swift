@@ -6,7 +6,7 @@ package struct ContainerSettings: Hashable, Sendable {
     package var registersAll = false
     /// The network whose container addresses all hosts can reach.
     package var network: String?
-    /// How long the last known state of a container stays valid.
+    /// How long the last known state of a container outlives the agent.
     package var criticalAfter = Duration.seconds(30)
     /// Where this host probes its published ports. It has the IP version of the host's address in the catalog.
     package var hostAddress = Address(ipv4: 0x7F00_0001, port: 0)

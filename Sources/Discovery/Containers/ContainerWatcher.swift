@@ -4,8 +4,8 @@ import Synchronization
 
 /// Keeps the services of this host's containers registered (`docs/guides/containers.md`).
 ///
-/// It reads all containers periodically, and one container after each of its events, which engines may lose. Only a successful read
-/// changes a registration. Without one, the TTL check of the service expires.
+/// It reads all containers periodically, and one container after each of its events, which engines may lose. A container that cannot be
+/// read keeps its last state, unless an event has said that it ended.
 package actor ContainerWatcher {
     enum Limits {
         static let containers = 4_096
@@ -29,21 +29,23 @@ package actor ContainerWatcher {
     private nonisolated let findings = Mutex(Findings())
     private let backend: any DiscoveryHost
     private let engine: (any ContainerEngine)?
-    private let settings: ContainerSettings
+    private let settings: @Sendable () -> ContainerSettings
     private var queue = ContainerReadQueue()
     private var reading: Set<String> = []
     /// The containers that wait for a second read, and whether they have had a further event meanwhile.
     private var rereading: [String: Bool] = [:]
     /// The running containers that do not ask for registration. They are read only once.
     private var ignored: Set<String> = []
+    /// The containers whose end was announced, and that have not been read since.
+    private var ended: Set<String> = []
     private var listingDue = Signal()
     private var tasks: [Task<Void, Never>] = []
     private var isStopped = false
 
-    /// - Parameter engine: nil if registration is off. The services that it has left behind are then deregistered.
-    package init(_ engine: (any ContainerEngine)?, registry: ServiceRegistry, settings: ContainerSettings) {
+    /// Without an engine, the services of containers are deregistered. The settings are read repeatedly, as the host's address may change.
+    package init(_ engine: (any ContainerEngine)?, registry: ServiceRegistry, settings: @escaping @Sendable () -> ContainerSettings) {
         (self.engine, self.settings, backend) = (engine, settings, registry.backend)
-        reconciler = ContainerReconciler(registry, settings)
+        reconciler = ContainerReconciler(registry, settings())
     }
 
     package func start() async {
@@ -79,7 +81,7 @@ package actor ContainerWatcher {
         let (list, stream) = findings.withLock { ($0.listError, $0.streamError) }
         if let list {
             let text =
-                "cannot list the containers: \(list). Unreadable ones become critical within \(Symptom.words(settings.criticalAfter)). "
+                "cannot list the containers: \(list). Unreadable ones keep their last state. "
                 + "Check that the engine runs, and that the agent's user may open containers.socket"
             return [Symptom(.other, text, about: "container engine")]
         }
@@ -129,23 +131,19 @@ package actor ContainerWatcher {
             if hasRecovered { found.streamError = nil }
             for id in found.readProblems.keys.sorted() where !all.contains(id) { found.readProblems[id] = nil }
         }
-        readLater(all.subtracting(hasRecovered ? [] : known).subtracting(ignored))
+        startReads(adding: all.subtracting(hasRecovered ? [] : known).subtracting(ignored))
     }
 
     /// This does not depend on the listing, which a single stuck container can block.
     private func readKnownContainers() async {
+        await reconciler.use(settings())
         var due = Set(await reconciler.containers)
         for id in due.sorted() where backend.mutant == .eventsTrusted {
             guard let container = await reconciler.lastState(of: id) else { continue }
             await reconciler.update(id, to: container)
             due.remove(id)
         }
-        readLater(due)
-    }
-
-    private func readLater(_ due: Set<String>) {
-        queue.add(due, areUrgent: false)
-        startReads()
+        startReads(adding: due)
     }
 
     private func followEvents(of engine: any ContainerEngine) async {
@@ -169,7 +167,8 @@ package actor ContainerWatcher {
         findings.withLock { $0.status.events += 1 }
         guard !ignored.contains(event.id) else { return }
         await reconciler.note(event)
-        readSoon(event.id)
+        if event.isEnd, await reconciler.knows(event.id) { ended.insert(event.id) }
+        startReads(adding: [event.id], areUrgent: true)
         if rereading.count < Limits.containers, rereading.updateValue(true, forKey: event.id) == nil {
             backend.start { await self.reread(event.id) }
         }
@@ -178,19 +177,16 @@ package actor ContainerWatcher {
     // MARK: Reading containers
 
     private func reread(_ id: String) async {
-        while rereading.updateValue(false, forKey: id) == true, await backend.sleep(for: Limits.secondReadDelay) { readSoon(id) }
+        while rereading.updateValue(false, forKey: id) == true, await backend.sleep(for: Limits.secondReadDelay) {
+            startReads(adding: [id], areUrgent: true)
+        }
         rereading[id] = nil
     }
 
-    /// A hint that does not fit is dropped. The next listing makes up for it.
-    private func readSoon(_ id: String) {
-        guard queue.count < Limits.containers else { return }
-        queue.add([id], areUrgent: true)
-        startReads()
-    }
-
-    /// The reads of one container never overlap, so an older state cannot replace a newer one.
-    private func startReads() {
+    /// The reads of one container never overlap, so an older state cannot replace a newer one. An urgent hint that does not fit is dropped,
+    /// and the next listing makes up for it.
+    private func startReads(adding due: Set<String> = [], areUrgent: Bool = false) {
+        if !areUrgent || queue.count < Limits.containers { queue.add(due, areUrgent: areUrgent) }
         while let engine, !isStopped, reading.count < Limits.concurrentReads, let id = queue.next(except: reading) {
             guard !ignored.contains(id) else { continue }
             reading.insert(id)
@@ -199,16 +195,19 @@ package actor ContainerWatcher {
     }
 
     private func read(_ id: String, from engine: any ContainerEngine) async {
+        let hasEnded = ended.remove(id) != nil
         do throws(ContainerError) {
             let container = try await engine.inspect(id)
-            let isIgnored = container?.labels.asksForRegistration(settings) == false
+            let isIgnored = container?.labels.asksForRegistration(await reconciler.settings) == false
             await reconciler.update(id, to: isIgnored ? nil : container)
             // The reconciler forgets a container at the first update after its last service is gone.
             if isIgnored, ignored.count < Limits.containers, await !reconciler.knows(id) { ignored.insert(id) }
             findings.withLock { $0.readProblems[id] = nil }
         } catch {
-            let name = await reconciler.lastState(of: id)?.name ?? id
-            let problem = "cannot inspect the container \(name): \(error). Its services become critical if that lasts: see the engine's log"
+            var last = await reconciler.lastState(of: id)
+            last?.state = .crashed("The container has ended")
+            if hasEnded { await reconciler.update(id, to: last) }
+            let problem = "cannot inspect the container \(last?.name ?? id): \(error). It keeps its last state: see the engine's log"
             recordFailure { if $0.readProblems.count < Limits.containers { $0.readProblems[id] = problem } }
         }
         reading.remove(id)

@@ -37,7 +37,7 @@ package final class DiscoveryController: Controller {
         registry = ServiceRegistry(host, host: name, files: files)
         feed = CatalogueFeed(host, into: catalogue)
         containers = engine.map { [host, registry] in
-            ContainerWatcher(ControlledEngine(driver: $0, host: host), registry: registry, settings: ContainerSettings())
+            ContainerWatcher(ControlledEngine(driver: $0, host: host), registry: registry) { ContainerSettings() }
         }
         self.driver = driver
     }

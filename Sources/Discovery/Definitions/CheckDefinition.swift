@@ -154,6 +154,9 @@ extension CheckDefinition {
     /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
 
+    /// The agent has registered it for a container. No client can set this key.
+    package var isOfContainer: Bool { source["Container"] != nil }
+
     /// What other hosts learn about the check. As in Consul, its target is not among that, because it may contain credentials.
     package var details: DetailFields {
         let type =

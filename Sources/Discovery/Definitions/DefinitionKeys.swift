@@ -143,6 +143,11 @@ struct DefinitionKeys: Sendable {
 }
 
 extension JSONValue {
+    /// Adds a member at the end of an object, in place of any other with that key.
+    func setting(_ key: String, to value: JSONValue) -> JSONValue {
+        if case .object(let members) = self { .object(members.filter { $0.key != key } + [.init(key, value)]) } else { self }
+    }
+
     /// Looks up a member as Consul does: `ServiceID`, `serviceid` and `service_id` are the same key.
     package func member(like key: String) -> JSONValue? {
         guard case .object(let members) = self else { return nil }

@@ -15,10 +15,7 @@ public struct ServiceDefinition: Hashable, Sendable {
     private let source: JSONValue
 
     /// A definition that recreates this service.
-    var document: JSONValue {
-        guard case .object(let members) = source else { return source }
-        return .object(members + [.init("Checks", .array(checks.map(\.document)))])
-    }
+    var document: JSONValue { source.setting("Checks", to: .array(checks.map(\.document))) }
 
     /// The value that was registered for a key, if any.
     public func given(_ key: String) -> JSONValue? { source[key] }
@@ -28,8 +25,8 @@ public struct ServiceDefinition: Hashable, Sendable {
     var container: JSONValue? { source["Container"] }
 
     func owned(by container: JSONValue) throws(RegistryError) -> ServiceDefinition {
-        guard case .object(let members) = document else { return self }
-        return try ServiceDefinition(stored: .object(members + [.init("Container", container)]))
+        let checks = JSONValue.array(checks.map { $0.document.setting("Container", to: .boolean(true)) })
+        return try ServiceDefinition(stored: source.setting("Container", to: container).setting("Checks", to: checks))
     }
 
     /// - Throws: a validation error, with Consul's message where there is one.

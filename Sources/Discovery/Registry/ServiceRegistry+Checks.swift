@@ -59,10 +59,18 @@ extension ServiceRegistry {
 
     static let expiredResult = CheckResult(.critical, "TTL expired")
 
+    /// The ID of the TTL check that mirrors the state of a service's container.
+    static func containerCheck(of service: String) -> String { "container:\(service)" }
+
     /// Marks a TTL check as critical if it has expired.
     ///
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
+        if let service = checks[id]?.definition.serviceID, services[service]?.container != nil, id == Self.containerCheck(of: service) {
+            // A container that cannot be read keeps its state, so its TTL only limits how long that outlives the agent.
+            checks[id]?.heardAt = backend.now
+            return CheckTimes.period
+        }
         let heardAt = checks[id]?.heardAt
         let rest = max((heardAt ?? .zero) + timeout, checks[id]?.graceEnd ?? .zero) - backend.now
         guard rest <= .zero else { return rest }

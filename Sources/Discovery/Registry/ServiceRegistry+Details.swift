@@ -123,7 +123,7 @@ extension ServiceRegistry {
     ///
     /// - Parameter knowsMembers: false right after startup, when older members may not be known yet.
     func reconcileDetails(knowsMembers: Bool) async {
-        guard !isEnding, hasNamesakes != true else { return }
+        guard !isEnding, !hasLiveNamesake else { return }
         do throws(RegistryError) {
             let stored = try await storedDetails(on: rows.host)
             guard !stored.isEmpty || !services.isEmpty || !checks.isEmpty else { return }

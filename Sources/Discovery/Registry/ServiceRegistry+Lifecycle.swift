@@ -16,7 +16,7 @@ extension ServiceRegistry {
         for id in checks.keys.sorted() where checks[id]?.task == nil { run(id) }
         let rounds = backend.start { [weak self, backend, rounds] in
             var pause = rounds.first
-            while await backend.sleep(for: pause), let next = await self?.runRound() { pause = next }
+            while await backend.sleep(for: pause), await self?.runRound() != nil { pause = rounds.pause }
         }
         let timekeeper = backend.start { await self.keepTimes() }
         self.timekeeper = timekeeper
@@ -40,8 +40,7 @@ extension ServiceRegistry {
     /// Whether a file has any registrations. False if it cannot be read.
     package static func hasRegistrations(in file: any LocalFile) -> Bool { (try? ServiceJournal(file).load())?.isEmpty == false }
 
-    /// - Returns: the time until the next round.
-    private func runRound() async -> Duration {
+    func runRound() async {
         await reap(at: backend.now)
         await checkHostNames()
         await reconcileOwnNode()
@@ -51,9 +50,6 @@ extension ServiceRegistry {
         await reconcileDetails(knowsMembers: backend.availability.current.mayRepair)
         await claimAgentNames()
         await removeForgottenHosts()
-        // After a quick rebuild, the member with this host's name is a predecessor that is about to be declared down.
-        let isEarly = firstCheck.map { backend.now - $0 < rounds.pause } ?? false
-        return hasLiveNamesake && isEarly ? min(rounds.pause, .seconds(1)) : rounds.pause
     }
 
     public func stop() async {

@@ -60,8 +60,7 @@ extension ServiceRegistry {
                 await keep(hasCopies: false)
                 backend.log(.notice, "removed the services synced from Consul, because consul.sync is off", [:])
             }
-            // Agents on the same machine may share a name, because their services do run on that host.
-            reportDuplicate(services.isEmpty ? nil : members.elsewhere)
+            reportDuplicate(members.namesake)
         } catch {
             if !isEnding { backend.log(.warning, "failed to check for duplicate host names", ["reason": "\(error)"]) }
         }
@@ -88,10 +87,10 @@ extension ServiceRegistry {
         nameInMaintenance = nil
     }
 
-    /// Returns whether other members use a name (nil while that is uncertain), and the address of a live one on another machine.
+    /// Returns whether other members use a name (nil while that is uncertain), and the address of a live one that should not.
     ///
     /// A member that is restarting or partitioned keeps its name, so its registrations must not be deleted.
-    private func members(called name: String) async throws(StoreError) -> (isTaken: Bool?, elsewhere: Address?) {
+    private func members(called name: String) async throws(StoreError) -> (isTaken: Bool?, namesake: Address?) {
         let own = Value.blob(backend.actor.bytes)
         let query = Statement(
             """
@@ -118,7 +117,8 @@ extension ServiceRegistry {
         self.firstCheck = firstCheck
         if !here.isEmpty { seenNames[name] = now }
         let wasSeen = seenNames[name].map { now - $0 < rounds.absence } ?? false
-        if !here.isEmpty || wasSeen { return (true, here.first { $0.host != ownHost }) }
+        // Agents on one machine have its name by default, which does no harm until they register services.
+        if !here.isEmpty || wasSeen { return (true, here.first { $0.host != ownHost } ?? (services.isEmpty ? nil : here.first)) }
         guard now - firstCheck < rounds.absence else { return (false, nil) }
         let others = Statement(
             "SELECT count(*), count(host) FROM __patina_members WHERE state IN ('alive', 'suspect') AND actor IS NOT ?",

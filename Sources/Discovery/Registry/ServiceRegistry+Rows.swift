@@ -25,8 +25,11 @@ extension ServiceRegistry {
     /// Restores the rows of registered services between the rounds, until the task is cancelled. Earlier writes that arrive late can undo
     /// them, such as the deletions of this host's predecessor, and the services would be missing everywhere until the next round.
     func keepRows() async {
-        while await backend.sleep(for: max(Limits.rowsPause, Limits.pausePerRow * (services.count + checks.count))) {
-            await reconcileRows(keepingStrays: true)
+        var pause: Duration { hasLiveNamesake ? Limits.namesakePause : Limits.rowsPause }
+        while await backend.sleep(for: max(pause, Limits.pausePerRow * (services.count + checks.count))) {
+            let hadNamesake = hasLiveNamesake
+            await checkHostNames()
+            if hadNamesake, !hasLiveNamesake { await runRound() } else { await reconcileRows(keepingStrays: true) }
             await settleLateRows()
             if journal.needsRepair { await tidy() }
         }
@@ -35,7 +38,7 @@ extension ServiceRegistry {
     /// Compares all rows and writes only those that differ, because every write is replicated to every host.
     ///
     /// As in Consul, rows without a local registration are deleted; otherwise a reinstalled host would keep its predecessor's services
-    /// forever. While another host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
+    /// forever. While a live host shares this host's name, existing rows are left alone, or the two would overwrite each other endlessly.
     func reconcileRows(keepingStrays: Bool = false) async {
         let isEmpty = services.isEmpty && checks.isEmpty && drainedIDs.isEmpty
         guard !isEnding, !isEmpty || removesStrayRows && !keepingStrays else { return }
@@ -83,7 +86,7 @@ extension ServiceRegistry {
                 if var service = services[id] {
                     let tags = service.details["EnableTagOverride"] == nil ? nil : CatalogueState.tags(row[3])
                     service.tags = tags ?? service.tags
-                    if hasNamesakes != true, !rows.put(service).matches(row) { found.append(Difference(service: id, tags: tags)) }
+                    if !hasLiveNamesake, !rows.put(service).matches(row) { found.append(Difference(service: id, tags: tags)) }
                 } else if removesStrayRows {
                     found.append(Difference(service: id, isLeftOver: true))
                 }
@@ -109,7 +112,7 @@ extension ServiceRegistry {
                     if isInherited { checks[id]?.note(status, at: backend.now) }
                 }
                 if let check = checks[id] {
-                    guard hasNamesakes != true, !change(for: check).matches(row) else { continue }
+                    guard !hasLiveNamesake, !change(for: check).matches(row) else { continue }
                     found.append(Difference(service: check.definition.serviceID, check: id))
                 } else if removesStrayRows, !isMaintenance(id, of: row[2].name) {
                     found.append(Difference(service: row[2].name, check: id, isLeftOver: true))

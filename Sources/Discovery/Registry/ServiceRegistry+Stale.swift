@@ -36,7 +36,6 @@ extension ServiceRegistry {
             return removesStrayRows && checks[check] == nil && !isMaintenance(check, of: service)
         }
         guard hasStrays == true else { return }
-        await checkHostNames()
         await reconcileRows()
         await markUnregistered(isDue: true)
     }

@@ -24,6 +24,8 @@ public actor ServiceRegistry {
         static let forgottenHostTime: Duration = .seconds(24 * 3_600)
         /// The pause between two comparisons of this host's rows with its registrations. It grows with their number.
         static let (rowsPause, pausePerRow) = (Duration.seconds(5), Duration.milliseconds(3))
+        /// The pause while a live member has this host's name. Its rows are repaired as soon as it has gone.
+        static let namesakePause = Duration.seconds(1)
         /// How long a check with a stale result may take to produce a new one after the start.
         static let verifyingTime: Duration = .seconds(1)
         /// A result that takes longer to write counts as not stored, because another program may hold the database's lock.
@@ -83,7 +85,7 @@ public actor ServiceRegistry {
     public nonisolated let given = RegisteredDefinitions()
     /// Health problems to report. Readable from any thread.
     package nonisolated let problems = Mutex<[String]>([])
-    /// Whether other members use this host's name; nil while unknown.
+    /// Whether other members use this host's name, or may come back to it; nil while unknown.
     var hasNamesakes: Bool?
     var hasLiveNamesake = false
     /// The services that fail a check because they are not registered here.

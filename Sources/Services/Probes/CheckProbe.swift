@@ -11,6 +11,8 @@ struct CheckProbe: Sendable {
         static let redirects = 10
         /// The maximum number of response bytes to read. The status code alone decides the result.
         static let answerBytes = 64 << 20
+        /// How long a connection to a container must stay open. An engine's proxy accepts it even if the application does not listen.
+        static let holdTime = Duration.milliseconds(250)
     }
 
     private let client = ProbeClient()
@@ -41,7 +43,12 @@ struct CheckProbe: Sendable {
             }
         case .tcp(let place):
             return await inTime(check, "dial tcp \(place)") { () throws(HTTPClientError) in
-                try await client.connect(to: try await CheckTarget(place).endpoints(nil), timeout: check.timeout)
+                let endpoints = try await CheckTarget(place).endpoints(nil)
+                if check.isOfContainer {
+                    try await client.connect(to: endpoints, timeout: check.timeout, holdTime: min(Limits.holdTime, check.timeout / 2))
+                } else {
+                    try await client.connect(to: endpoints, timeout: check.timeout)
+                }
                 return CheckResult(.passing, "TCP connect \(place): Success")
             }
         case .ping(let place):

@@ -6,13 +6,13 @@ extension ContainerAction: SimulatedFault {
         forEachEngine(in: simulation) { engine, machine, node in
             switch change {
             case .failure(let failure): engine.begin(failure, firing: firing)
-            case .step(let step): for service in services { engine.perform(step, on: machine.instance(of: service)) }
+            case .step(let step): for service in services { engine.perform(step, on: machine.instance(of: service), hasProbe: hasProbe) }
             case .random(let seed):
                 var random = Random(seed: seed).fork("node", UInt64(node))
                 // Half of the steps make a container healthy.
                 guard let service = random.element(of: services), let step = random.element(of: Step.allCases.flatMap { [$0, .start] })
                 else { return }
-                engine.perform(step, on: machine.instance(of: service))
+                engine.perform(step, on: machine.instance(of: service), hasProbe: hasProbe)
             }
             simulation.faultEffects.mark(firing)
         }

@@ -34,6 +34,23 @@ public struct ProbeClient: Sendable {
         }
     }
 
+    /// Like `connect`, but the server must then send something, or keep the connection open for `holdTime`.
+    package func connect(to endpoints: [WebEndpoint], timeout: Duration, holdTime: Duration) async throws(HTTPClientError) {
+        try await first(of: endpoints, timeout) { (endpoint, timeout) throws(HTTPClientError) in
+            let session = ProbeSession<Void>(loop: loop)
+            try await session.hold(ClientConnection(to: endpoint, on: loop, connectTimeout: timeout)) { [loop] _, event in
+                switch event {
+                case .connected:
+                    loop.schedule(after: holdTime) { session.end(.success(())) }
+                    return nil
+                case .bytes: return .success(())
+                case .ended: return .failure(.unreachable(reason: "the connection was closed at once"))
+                case .failed(let error): return .failure(error)
+                }
+            }
+        }
+    }
+
     /// Sends an HTTP/1.1 request and returns when the response headers arrive.
     ///
     /// - Parameter timeout: for the whole probe, including the response body.
@@ -133,7 +150,7 @@ private final class ProbeSession<Answer: Sendable>: @unchecked Sendable {
         return try result.get()
     }
 
-    private func end(_ result: Result<Answer, HTTPClientError>) {
+    func end(_ result: Result<Answer, HTTPClientError>) {
         connection?.close()
         connection = nil
         done?(result)

@@ -136,6 +136,7 @@ final class ServiceProcess: DiscoveryDriver, @unchecked Sendable {
     }
 
     func probe(_ check: CheckDefinition) -> (result: CheckResult, duration: Duration) {
+        if check.isOfContainer, let engine = services.engine { return (engine.probe(check), .milliseconds(1)) }
         guard let failure = services.instance(of: check.serviceID).failures.last else {
             return (CheckResult(.passing, ""), .milliseconds(1))
         }

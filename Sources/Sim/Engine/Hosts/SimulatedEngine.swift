@@ -13,24 +13,28 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
         /// Nil while it runs.
         var exitCode: Int64? = 0
         var isUnhealthy = false
+        var hasProbe = false
         var stopsAt: Instant?
+        /// The current process of the agent got the event of this run's stop signal.
+        var isStopKnown = false
         var run: Int64 = 0
         /// When the current process of the agent last read it; nil if it has changed since.
         var readAt: Instant?
 
+        var port: Int64 { 32_768 + run % 28_000 }
+
         init(_ instance: SimulatedInstance) { self.instance = instance }
     }
 
-    private static let stopTime = Duration.seconds(2)
-    private static let validity = ContainerSettings().criticalAfter
+    private static let (stopTime, slowStopTime) = (Duration.seconds(2), Duration.seconds(300))
+    /// A response has reached the agent after this time.
+    private static let responseTime = Duration.seconds(1)
 
     private let clock: VirtualClock
     private var containers: [SimulatedContainer] = []
     private var failures: [(firing: Int, kind: ContainerAction.Failure, stopped: [SimulatedContainer])] = []
     private var subscriber: (([UInt8]?) -> Void)?
     private var runs: Int64 = 0
-    /// The last time at which the engine was up, or the agent started.
-    private var lastChance = Instant.zero
 
     init(clock: VirtualClock) { self.clock = clock }
 
@@ -38,7 +42,8 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
 
     // MARK: Faults
 
-    func perform(_ step: ContainerAction.Step, on instance: SimulatedInstance) {
+    /// - Parameter hasProbe: applies to the container's first start.
+    func perform(_ step: ContainerAction.Step, on instance: SimulatedInstance, hasProbe: Bool = false) {
         let known = containers.first { $0.instance === instance }
         let container = known ?? SimulatedContainer(instance)
         if known == nil { containers.append(container) }
@@ -48,11 +53,16 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
             emit("health_status", container)
         case .start:
             runs += 1
+            // If the agent misses a replacement, it still has the first one's checks.
+            if container.run == 0 { container.hasProbe = hasProbe }
             (container.id, container.run) = (container.id ?? "c\(runs)", runs)
-            (container.exitCode, container.isUnhealthy, container.stopsAt) = (nil, false, nil)
+            (container.exitCode, container.isUnhealthy, container.stopsAt, container.isStopKnown) = (nil, false, nil, false)
             emit("start", container)
-        case .stop:
-            container.stopsAt = clock.now + Self.stopTime
+        case .stop, .slowStop:
+            guard container.exitCode == nil else { break }
+            container.stopsAt = clock.now + (step == .stop ? Self.stopTime : Self.slowStopTime)
+            let isRead = container.readAt.map { clock.now - $0 > Self.responseTime } == true
+            if isRead, failures.isEmpty, subscriber != nil { container.isStopKnown = true }
             emit("kill", container, signal: "15")
         case .reload: emit("kill", container, signal: "1")
         case .crash: exit(container, code: 1)
@@ -80,8 +90,8 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
     }
 
     func agentStarts() {
-        (subscriber, lastChance) = (nil, clock.now)
-        for container in containers { container.readAt = nil }
+        subscriber = nil
+        for container in containers { (container.readAt, container.isStopKnown) = (nil, false) }
         judge()
     }
 
@@ -103,15 +113,19 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
         subscriber?(JSONValue.members(("Type", .string("container")), ("Action", .string(action)), ("Actor", subject)).json())
     }
 
-    /// During an outage, the agent must keep what it has read for as long as that is valid, and then serve nothing.
+    /// During an outage, the agent must keep what it has read. It need not notice a change, except for the end of a container with a probe.
     private func judge() {
-        if !isDown { lastChance = clock.now }
         for container in containers {
-            let isKnown = !isDown || container.readAt.map { clock.now - $0 < Self.validity - SimulatedInstance.checkTime } == true
+            let isKnown = !isDown || container.readAt != nil || container.hasProbe && container.exitCode != nil
             let isHealthy = container.stopsAt == nil ? container.exitCode == nil && !container.isUnhealthy : nil
-            container.instance.isRegistered = isKnown ? isHealthy : clock.now - lastChance > Self.validity ? false : nil
+            container.instance.isRegistered = container.isStopKnown ? false : isKnown ? isHealthy : nil
             container.instance.isDrained = false
         }
+    }
+
+    func probe(_ check: CheckDefinition) -> CheckResult {
+        let isOpen = containers.contains { $0.exitCode == nil && check.probe == .tcp("127.0.0.1:\($0.port)") }
+        return isOpen ? CheckResult(.passing, "") : CheckResult(.critical, "refused")
     }
 
     // MARK: ContainerEngineDriver
@@ -135,9 +149,11 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
             ("Status", .string(container.exitCode == nil ? "running" : "exited")), ("ExitCode", .integer(container.exitCode ?? 0)),
             ("StartedAt", .string("\(container.run)")),
             ("Health", .members(("Status", .string(container.isUnhealthy ? "unhealthy" : "healthy")))))
-        let binding = JSONValue.members(("HostIp", .string("0.0.0.0")), ("HostPort", .string("\(32_768 + container.run % 28_000)")))
+        let binding = JSONValue.members(("HostIp", .string("0.0.0.0")), ("HostPort", .string("\(container.port)")))
+        let labels = JSONValue.members(
+            ("SERVICE_NAME", name), ("SERVICE_CHECK_TCP", .string("\(container.hasProbe)")), ("SERVICE_CHECK_INTERVAL", .string("1s")))
         let document = JSONValue.members(
-            ("Name", name), ("State", state), ("Config", .members(("Labels", .members(("SERVICE_NAME", name))))),
+            ("Name", name), ("State", state), ("Config", .members(("Labels", labels))),
             ("NetworkSettings", .members(("Ports", .members(("80/tcp", .array([binding])))))))
         return (200, document.json())
     }

@@ -2,7 +2,10 @@ import PatinaProtocol
 
 /// Changes the containers of some hosts, or disturbs their container engines.
 package struct ContainerAction: FaultAction {
-    package enum Step: String, CaseIterable, Sendable { case start, stop, crash, remove, unhealthy, reload }
+    package enum Step: String, CaseIterable, Sendable {
+        case start, stop, crash, remove, unhealthy, reload
+        case slowStop = "slow-stop"
+    }
 
     package enum Failure: String, CaseIterable, Sendable {
         /// The API is down, and the containers keep running.
@@ -21,6 +24,7 @@ package struct ContainerAction: FaultAction {
     package let change: Change
     package let nodes: [Int]
     package var services: [String] = []
+    package var hasProbe = false
 }
 
 extension FaultKind {
@@ -33,14 +37,16 @@ extension FaultKind {
                 .select, FaultKey("names", .statements, .statements(["app"]), "the containers, whose services are named container-NAME"),
                 FaultKey(
                     "as", .word(ContainerAction.Step.allCases.map(\.rawValue) + ["random"]), .word("start"),
-                    "start, stop, crash, remove, unhealthy, reload (a signal that stops nothing), or random for one container"),
+                    "start, stop, slow-stop (5m), crash, remove, unhealthy, reload (a harmless signal), or random for one container"),
+                FaultKey("check", .word(["none", "tcp"]), .word("none"), "none or tcp, at the first start"),
             ], lasts: false, engines: [.sim], notLive: noEngine
         ) { planning in
             let step = ContainerAction.Step(rawValue: planning.word("as"))
             let change = step.map(ContainerAction.Change.step) ?? .random(seed: planning.random.next())
             // The prefix keeps them apart from the services that clients register.
             let (nodes, services) = (planning.nodes(), planning.names("names").map { "container-\($0)" })
-            return planning.whole(ContainerAction(change: change, nodes: nodes, services: services))
+            return planning.whole(
+                ContainerAction(change: change, nodes: nodes, services: services, hasProbe: planning.word("check") == "tcp"))
         },
         FaultKind(
             "engine-failure", "the nodes' container engines fail",

@@ -4,11 +4,11 @@ import collections
 import json
 import time
 
-from discovery_site import PROGRAMS, site
-from support import check, check_equal, only_by_name, time_limit, wait_until
+from discovery_site import CATALOGUE, PROGRAMS, site
+from support import check, check_equal, only_by_name, time_limit, timed, wait_until
+from traefik_routes import BOUND, SCHEMA, SERVICES, TABLE, routes
 
 MARKS = [only_by_name, time_limit(420)]
-CATALOGUE = 'consulCatalog: {watch: true, exposedByDefault: false, endpoint: {address: "127.0.0.1:8500"}}'
 TRAEFIK_TAGS = ["traefik.enable=true", "traefik.http.routers.web.rule=Host(`web.test`)"]
 UPSTREAM = """upstream web {
 <% for s in service("web") { %>
@@ -316,8 +316,54 @@ def test_no_request_fails(workspace):
                 check(problems.returncode != 0, f"the block of {host.name} has no effect:\n{problems.stdout}")
             verify(f"a 60 s block of {host.name}")
         with cluster.gossip_blocked(joiner):
-            cluster.agents[joiner] = joiner.daemon(f"{PROGRAMS}/patina", "--config", "/etc/patina/config.toml", "agent")
+            cluster.launch(joiner)
             time.sleep(12)
         wait_until(lambda: cluster.get(joiner, 8080, "/v1/ready"), 60, "the new host is ready")
         check_equal(len(json.loads(cluster.get(joiner, 8500, "/v1/health/service/web?passing"))), 2, "instances at the new host")
         verify("the join of an empty host")
+
+
+@timed
+def test_routes_in_rollout(workspace):
+    """Traefik follows the services although its agent lacks a table that the other hosts write."""
+    with routes(workspace) as run:
+        for host in run.cluster.hosts:
+            if host is not run.edge:
+                host.write(SCHEMA, TABLE.format("items") + TABLE.format("tags"))
+                run.patina(host, "reload")
+        with run.missed_writes("tags"):
+            check_equal(run.patina(run.spare, "query", "SELECT value FROM tags"), "2", "the row at an updated host")
+        run.keep_changing(BOUND)
+        check_equal(run.patina(run.edge, "query", "SELECT count(*) FROM sqlite_schema WHERE name = 'tags'"), "0", "the edge's new tables")
+
+
+@timed
+def test_routes_in_pause(workspace):
+    """Traefik follows the services while an application's table is paused."""
+    with routes(workspace) as run:
+        # The other hosts have applied the writes by then, so none of them can serve a history without those.
+        with run.missed_writes("items"):
+            run.patina(run.writer, "table", "pause", "items")
+        run.keep_changing(BOUND)
+        check_equal(run.patina(run.edge, "query", "SELECT count(*) FROM items"), "0", "the edge's rows of the paused table")
+
+
+@timed
+def test_routes_in_backlog(workspace):
+    """Traefik follows the services while an import of 100 seconds reaches its agent at 1 Mbit/s."""
+    rows = 1500
+    with routes(workspace) as run:
+        run.cluster.limit_gossip(run.edge, "1mbit")
+        run.write("INSERT INTO items VALUES (random(), randomblob(8192))", times=rows)
+        run.keep_changing(2 * BOUND)
+        check(0 < int(run.patina(run.edge, "query", "SELECT count(*) FROM items")) < rows, "the import must still be under way")
+
+
+@timed
+def test_routes_with_broken_link(workspace):
+    """Traefik follows the services after a host was cut off, although that host's link to Traefik's agent stays broken."""
+    with routes(workspace) as run, run.cluster.gossip_blocked(run.remote, among=[run.remote, run.edge]):
+        with run.cluster.gossip_blocked(run.remote, among=[host for host in run.cluster.hosts if host is not run.edge]):
+            time.sleep(10)
+        run.recover(SERVICES, "the partition")
+        run.keep_changing(2 * BOUND)

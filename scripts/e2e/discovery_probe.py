@@ -1,6 +1,6 @@
 """Runs on a test host: repeats one request until it is stopped, and appends each outcome to a file.
 
-    discovery_probe.py FILE proxy PORT | FILE api | FILE dns
+    discovery_probe.py FILE proxy PORT [HOST] | FILE api | FILE dns
 
 An outcome is `ok`, `error` with a reason, or `empty` for a successful answer without instances.
 """
@@ -25,8 +25,8 @@ def get(port, path, host="127.0.0.1"):
         connection.close()
 
 
-def proxy(port):
-    status, body = get(int(port), "/", "web.test")
+def proxy(port, host="web.test"):
+    status, body = get(int(port), "/", host)
     return "ok" if status == 200 and body.startswith(b"host-") else f"error {status}"
 
 

@@ -16,6 +16,7 @@ PROXY_PORTS = (8000, 8001)
 # No host has this link-layer address, so packets that are routed to it vanish without an error, as at a firewall.
 NOWHERE = "10.0.0.250"
 
+CATALOGUE = 'consulCatalog: {watch: true, exposedByDefault: false, endpoint: {address: "127.0.0.1:8500"}}'
 TRAEFIK = """
 global: {checkNewVersion: false, sendAnonymousUsage: false}
 entryPoints: {web: {address: "127.0.0.1:8000"}}
@@ -40,12 +41,13 @@ class Site:
             except OSError:
                 shutil.copy(path, network.shared / name)
 
-    def configure(self, host, extra="", listen="127.0.0.1", known=2):
+    def configure(self, host, extra="", listen="127.0.0.1", known=2, schema=None):
         """`listen` is the address of the Consul API and DNS, and `known` the number of hosts in the bootstrap list."""
         bootstrap = [f"10.0.0.{number + 1}:{GOSSIP_PORT}" for number in range(known)]
         host.write("/etc/patina/config.toml", f"""
 [db]
 path = "/var/lib/patina/state.db"
+schema_paths = {json.dumps([schema] if schema else [])}
 [admin]
 uds_path = "/run/patina.sock"
 [api]
@@ -61,10 +63,13 @@ plaintext = true
 {extra}""")
         host.shell("mkdir -p /var/lib/patina")
 
+    def launch(self, host):
+        self.agents[host] = host.daemon(f"{PROGRAMS}/patina", "--config", "/etc/patina/config.toml", "agent")
+
     def start(self, *hosts):
         """Starts agents and waits for /v1/ready, as a rolling restart does."""
         for host in hosts:
-            self.agents[host] = host.daemon(f"{PROGRAMS}/patina", "--config", "/etc/patina/config.toml", "agent")
+            self.launch(host)
         for host in hosts:
             wait_until(lambda host=host: self.get(host, 8080, "/v1/ready"), 30, f"{host.name} is ready")
 
@@ -107,20 +112,30 @@ plaintext = true
         return path
 
     @contextlib.contextmanager
-    def gossip_blocked(self, *blocked):
-        """Drops the gossip between some hosts and all others, and nothing else."""
+    def gossip_blocked(self, *blocked, among=None):
+        """Drops the gossip between some hosts and all others, or the others `among` a list, and nothing else."""
+        hosts = among or self.hosts
+
         def rules(verb, host):
-            across = [other for other in self.hosts if (other in blocked) != (host in blocked)]
+            across = [other for other in hosts if (other in blocked) != (host in blocked)]
             return "\n".join(f"ip rule {verb} ipproto udp dport {GOSSIP_PORT} to {other.address} table 100" for other in across)
 
-        for host in self.hosts:
+        for host in hosts:
             host.shell(f"""
                 ip neighbour replace {NOWHERE} lladdr 02:00:00:00:00:fa dev eth0
                 ip route replace default via {NOWHERE} table 100
                 {rules("add", host)}""")
         yield
-        for host in self.hosts:
+        for host in hosts:
             host.shell(rules("del", host))
+
+    def limit_gossip(self, host, rate):
+        """Limits the rate of the UDP packets that a host receives."""
+        self.network.at_switch(f"""set -e
+            tc qdisc add dev {host.name} root handle 1: htb
+            tc class add dev {host.name} parent 1: classid 1:1 htb rate {rate}
+            tc qdisc add dev {host.name} parent 1:1 tbf rate {rate} burst 16k latency 200ms
+            tc filter add dev {host.name} parent 1: protocol ip u32 match ip protocol 17 0xff flowid 1:1""")
 
 
 @contextlib.contextmanager

@@ -73,7 +73,7 @@ struct AgentListeners: Sendable {
             discovery, host: name, files: RegistrationFile(database: configuration.database.path).files,
             syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
         await registry.restore()
-        let containers = configuration.containerWatcher(for: registry)
+        let containers = configuration.containerWatcher(for: registry) { node.gossipAddress }
         let reload = ConfigurationReload(file: file, configuration, node: node)
         let socket = AdminSocket(
             path: configuration.admin.socketPath, backend: node, registry: registry, log: log, databasePath: configuration.database.path,

@@ -13,7 +13,6 @@ package enum HostMutant: String, Hashable, Sendable {
     case claimsIgnored = "claims-ignored"
     case evidenceIgnored = "evidence-ignored"
     case restartRenewed = "restart-renewed"
-    case relayedEvidenceIgnored = "relayed-evidence-ignored"
     case tablesAppliedApart = "tables-applied-apart"
     case foreignIndexTrusted = "foreign-index-trusted"
     case migrationsSplit = "migrations-split"

@@ -124,7 +124,6 @@ final class StandingController: Controller {
         var evidence = StandingTracker.Evidence(leaves: node.leavesForGood(record))
         guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return evidence }
         guard attributes.features.contains(.checkEvidence), mutant != .evidenceIgnored else { return .init(checks: .current(version: 0)) }
-        if mutant == .relayedEvidenceIgnored, node.unreachablePeers.contains(where: { $0.peer == actor }) { return evidence }
         evidence.checks = node.health(of: actor)?.health.checks
         guard let version = evidence.checks?.version, version > 0 else { return evidence }
         // After a restart, the version may belong to any table, and wait here for a schema or for the end of a pause.

@@ -80,6 +80,8 @@ struct HealthGossip: Sendable {
     private var nextSend = Instant.zero
     private var isSendScheduled = false
     private(set) var evidenceChanges = EvidenceChanges()
+    /// A mutant of the simulator.
+    var ignoresRelayedEvidence = false
     var comparison = Comparison()
     var survey = LagSurvey()
 
@@ -262,7 +264,8 @@ struct HealthGossip: Sendable {
             }
             if standing != previous { entries[member]?.standing = standing }
             guard case .gone = standing, let checks = entries.values[index].checks else { continue }
-            entries[member]?.missedIn = context.members.place(of: member).map { context.members[$0].incarnation } ?? checks.incarnation
+            let incarnation = context.members.place(of: member).map { context.members[$0].incarnation } ?? checks.incarnation
+            entries[member]?.missedIn = ignoresRelayedEvidence ? .max : incarnation
             entries[member]?.takeEvidence()
         }
     }

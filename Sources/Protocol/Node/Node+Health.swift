@@ -38,6 +38,9 @@ extension Node {
 
     package var evidenceChanges: EvidenceChanges? { healthGossip?.evidenceChanges }
 
+    /// Injects a mutant of the simulator.
+    package mutating func ignoreRelayedEvidence() { healthGossip?.ignoresRelayedEvidence = true }
+
     /// Whether the member has said that its stop is not a restart. Unlike its other evidence, this holds while it is absent.
     package func leavesForGood(_ member: MemberRecord) -> Bool {
         healthGossip?.entries[member.actor].map { $0.stamp.generation >= member.generation && $0.report.health.checks?.leaves == true }

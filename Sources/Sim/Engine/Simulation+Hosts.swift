@@ -104,6 +104,7 @@ extension Simulation {
             settings, configuration, database, host.environment(store, hasAppliedFiles: hasAppliedFiles), now: clock.now)
         if host.settings.machine.mutant == .handoverSampled { core.node.mutateHandover(.sampled) }
         if host.settings.machine.mutant == .handoverOfOwnVersions { core.node.mutateHandover(.ownVersionsOnly) }
+        if host.settings.machine.mutant == .relayedEvidenceIgnored { core.node.ignoreRelayedEvidence() }
         if host.settings.machine.mutant == .positionsEmpty { core.node.ignorePositions() }
         // An event log must contain all effects that an agent's node would have.
         if !showsMembers || store == nil, nodeLogs == nil { core.node.hideMembers() }

@@ -80,7 +80,7 @@ package enum ScenarioMutant: String, Hashable, Sendable, CaseIterable {
         case .claimsIgnored: "a former member with a row in consul_nodes passes for an external host"
         case .evidenceIgnored: "a host trusts the stored results of every member that is present"
         case .restartRenewed: "each attempt to start an agent renews the time for which its instances are served"
-        case .relayedEvidenceIgnored: "a host trusts only the members that it reaches directly"
+        case .relayedEvidenceIgnored: "a member that was down is trusted again only by the hosts that it reaches directly"
         case .tablesAppliedApart: "the catalog applies the checks of a commit before its services"
         case .foreignIndexTrusted: "a blocking query waits until the host's index exceeds the client's, wherever that came from"
         case .migrationsSplit: "a host replicates a transaction's DDL ahead of its rows, as release 0.5.0 does"

@@ -43,9 +43,10 @@ import Testing
         var plain = NodeHealth()
         (plain.schema, plain.hasCaughtUp) = (hasSchema ? Self.health(of: 0..<2) : nil, hasSchema)
         var health = plain
-        health.checks = evidence
-        (health.checks?.incarnation, health.checks?.isChange, health.checks?.leaves) = (9, hasSchema, !hasSchema)
-        if evidence == .unpublished { health.checks?.failures = Array(1...UInt32(CheckEvidence.failureLimit)) }
+        var full = evidence
+        (full.incarnation, full.isChange, full.leaves) = (9, hasSchema, !hasSchema)
+        health.checks = full
+        if evidence == .unpublished { health.checks?.failures = [1, .max] }
         #expect(try Self.decoded(health) == health && Self.decoded(plain) == plain)
         #expect(health.change(since: plain) == .serious && health.change(since: health) == (evidence == .unpublished ? .serious : .none))
         // Release 0.5.0 reads only the lowest bit of the flags, which follow the record's length and the empty build.

@@ -11,6 +11,9 @@ import Testing
 struct KeyValueTableTests {
     private static let day: Int64 = 86_400_000
 
+    @Test("built-in tables: replication knows all their names")
+    func names() { #expect(BuiltInTableNames.all == (ServiceTables.names + BuiltInTable.all.map(\.name)).sorted()) }
+
     /// Three stores with one clock, which exchange their writes only when told to.
     private final class Cluster {
         private final class Time: Sendable {

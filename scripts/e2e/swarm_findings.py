@@ -12,7 +12,7 @@ from support import check, check_equal, cores, cpu_bound, nightly, run, time_lim
 
 KNOWN_FAULTS = {
     "catalog-withheld": 50, "catalog-behind-backlog": 60, "start-loop-renews-doubt": 61, "indirect-host-unknown": 47,
-    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
+    "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
 }
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
@@ -120,7 +120,7 @@ def test_ephemeral_keys(workspace):
 def test_resume(workspace):
     """A swarm that is killed and resumed has the report of one that ran through."""
     out = workspace.directory / "swarm"
-    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/row-before-insert.toml", "--jobs", "2",
+    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/start-loop-renews-doubt.toml", "--jobs", "2",
                "--set", "node.checks.accept_known_faults=true", "--shard", "2/3", "--json", "--out", out]
 
     def report(*options):
@@ -142,4 +142,4 @@ def test_resume(workspace):
     resumed = report("--seeds", saved["count"], "--resume")
     whole = report("--seeds", saved["count"])
     check_equal(resumed, {**whole, "events": whole["events"] + 1}, "the resumed report, which keeps the checkpoint's counts")
-    check_equal([each["name"] for each in whole["known_faults"]], ["row-before-insert"], "the known faults")
+    check_equal([each["name"] for each in whole["known_faults"]], ["start-loop-renews-doubt"], "the known faults")

@@ -4,8 +4,10 @@ import json
 from typing import Any
 
 from admin_player import as_corrosion
+from catalog import put
 from harness import Agent, Workspace, check, check_equal, wait_until
 from health import status
+from services import Finder
 
 COMMON = """
 CREATE TABLE svc (id INTEGER PRIMARY KEY NOT NULL, port INTEGER DEFAULT 0);
@@ -70,6 +72,66 @@ def test_catching_up(workspace: Workspace) -> None:
         check_equal(view(second), "8081 41,60", "the rows afterwards")
         wait_until(lambda: second.client().request("GET", "/v1/ready").status == 200, 30, "the host is ready")
         wait_until(lambda: status(second)["problems"] == [], 30, "the problems have ended")
+
+
+def test_update_during_rollout(workspace: Workspace) -> None:
+    """A host that defers an insert for an added column shows no row for its update, so that a sweep cannot match its defaults."""
+    schema = COMMON.replace("DEFAULT 0", "DEFAULT 0, seen INTEGER DEFAULT 0")
+    wider = schema.replace("seen INTEGER DEFAULT 0", "seen INTEGER DEFAULT 0, zone TEXT NOT NULL DEFAULT ''")
+    first, second = workspace.cluster(2, schema=schema)
+    give_schema(first, wider)
+    write(first, "INSERT INTO svc (id, port) VALUES (1, 8080)")
+    update = write(first, "UPDATE svc SET seen = 5", options="wait=1&wait_timeout=1")
+    check_equal(update["durable"]["enough"], False, "the confirmation of the update")
+    other = write(first, "INSERT INTO accounts VALUES (1, 50)", options="wait=1&wait_timeout=30")
+    check(other["durable"]["enough"], f"a later transaction is held back: {other}")
+    wait_until(lambda: status(second)["waiting_for_schema"] == 2, 30, "the insert and the update wait")
+    after = f"{update['actor_id'].replace('-', '')}:{update['version']}"
+    check_equal(read_status(second, after), 503, "a read after the update")
+    check_equal(second.client().query("SELECT * FROM svc"), [], "the rows during the rollout")
+    write(second, "DELETE FROM svc WHERE port = 0")
+
+    give_schema(second, wider)
+    check_equal(read_status(second, after, timeout=25), 200, "the same read afterwards")
+    for agent in (first, second):
+        check_equal(agent.client().query("SELECT port, seen FROM svc"), [[8080, 5]], f"the rows of {agent.name}")
+
+
+def test_catalog_during_rollout(workspace: Workspace) -> None:
+    """A host that returns during a rollout has the current services and keys, although it withholds other transactions."""
+    first = Finder(workspace, "one", schema=COMMON).start().find()
+    second = Finder(workspace, "two", [first], schema=COMMON).start().find()
+    workspace.wait_for_members([first, second])
+
+    def passing() -> list[str]:
+        rows = second.client().query("SELECT name FROM __patina_services WHERE healthy ORDER BY name")
+        return [name for (name,) in rows]
+
+    for name in ("old", "other"):
+        put(first, "agent/service/register", {"Name": name, "Port": 80})
+    wait_until(lambda: passing() == ["old", "other"], 30, "the services have arrived")
+    second.terminate()
+    wait_until(lambda: status(first)["members"] == 1, 30, "the second host has left, so that it gets no broadcast")
+    give_schema(first, ALL)
+    put(first, "agent/service/register", {"Name": "new", "Port": 81, "Check": {"CheckID": "n", "TTL": "10m"}})
+    put(first, "agent/check/pass/n")
+    put(first, "agent/service/deregister/old")
+    for value in (1, 2):
+        put(first, "kv/color", value)
+    write(first, "INSERT INTO accounts VALUES (1, 50)")
+    write(first, "UPDATE accounts SET n = 40", "INSERT INTO svc VALUES (1, 8080)")
+    write(first, "UPDATE svc SET port = 8081", "INSERT INTO x VALUES (1)")
+    # A restart empties the cache from which broadcasts are repaired.
+    first.terminate()
+    first.start()
+    second.start()
+
+    wait_until(lambda: second.client().query("SELECT service_id FROM consul_checks WHERE id = 'n'") == [["new"]], 30, "the check arrives")
+    wait_until(lambda: passing() == ["new", "other"], 30, "the catalog is current")
+    check_equal(second.client().scalar("SELECT CAST(value AS TEXT) FROM consul_kv WHERE key = 'color'"), "2", "the key")
+    check_equal(second.client().query("SELECT * FROM svc"), [], "the withheld rows")
+    put(first.find(), "agent/check/fail/n")
+    wait_until(lambda: passing() == ["other"], 30, "only the failed instance drops out")
 
 
 def test_rollout_taken_back(workspace: Workspace) -> None:

@@ -51,4 +51,6 @@ extension MemberFeatures {
     package static let clusterRecords = MemberFeatures(rawValue: 1 << 11)
     /// The member answers the question which versions it has applied.
     package static let positions = MemberFeatures(rawValue: 1 << 23)
+    /// The member fetches and serves the versions of built-in tables ahead of others. The engine sets this, because its store selects them.
+    package static let builtInsFirst = MemberFeatures(rawValue: 1 << 33)
 }

@@ -38,7 +38,7 @@ extension ByteWriter {
             case .snapshot(let task):
                 write(UInt8(2))
                 write(snapshotTask: task)
-            case .apply, .read, .saveMembers: write(UInt8(0))
+            case .apply, .read, .saveMembers: write(UInt8(request.selectsBuiltIns ? 3 : 0))
             }
         case .saveMembers(let members):
             write(OperationTag.saveMembers.rawValue)
@@ -93,10 +93,13 @@ extension ByteReader {
         case .apply:
             return VersionGroup(chunks: try readChunks(), empties: try readEmpties(), required: try readVersionSets(limit: .max)).operation
         case .read:
-            let request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
+            var request = ReadRequest(wants: try readWants(limit: .max), byteLimit: try readInteger())
             switch try readByte() {
             case 0: return .read(request)
             case 2: return StoreOperation(.snapshot(try readSnapshotTask()))
+            case 3:
+                request.selectsBuiltIns = true
+                return .read(request)
             default: return StoreOperation(.audit(try readAuditTask()))
             }
         case .saveMembers: return .saveMembers(try readMembers())

@@ -20,6 +20,8 @@ public struct ReadRequest: Hashable, Sendable {
     public var wants: [Want]
     /// Stop before the chunk that would exceed this many body bytes, but send at least one.
     public var byteLimit: Int
+    /// Serves only complete versions that wrote to built-in tables. One that also wrote to other tables becomes a chunk without a body.
+    package var selectsBuiltIns = false
     /// Set only in the public form of a task that `StoreOperation` has no case for.
     var enclosed: EnclosedTask?
 

@@ -29,7 +29,7 @@ extension Node {
     package var waitingForStore: (chunks: Int, changes: UInt64) { applyQueue.queued }
 
     /// The open sessions, as client and as server.
-    package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) }
+    package var sessions: [SessionID] { sync.own.map(\.id) + sync.served.map(\.id) + (sync.builtIns?.session.map { [$0.id] } ?? []) }
 
     /// True if the node knows that a peer with this digest has nothing new, or has recorded that it must sync with that peer.
     package func hasNoted(_ digest: Fingerprint, of peer: ActorID) -> Bool {

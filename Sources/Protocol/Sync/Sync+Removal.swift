@@ -8,6 +8,9 @@ extension Sync {
         let clients = own.filter { isEveryone || removals.barring($0.server.actor) != nil }.map(\.id)
         let servers = served.filter { isEveryone || $0.actor.flatMap { removals.barring($0) } != nil }.map(\.id)
         for id in clients + servers { reset(id, now: now, into: &outputs) }
+        if let session = builtIns?.session, isEveryone || removals.barring(session.server.actor) != nil {
+            reset(session.id, now: now, into: &outputs)
+        }
     }
 }
 

@@ -89,8 +89,9 @@ extension Sync {
         }
         served[index].large = nil
         served[index].state = .reading(overflow: Array(wants.dropFirst(limits.syncRequestRanges)))
-        outputs.append(
-            .read(ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit), for: served[index].id))
+        var read = ReadRequest(wants: Array(wants.prefix(limits.syncRequestRanges)), byteLimit: byteLimit)
+        read.selectsBuiltIns = request.selectsBuiltIns
+        outputs.append(.read(read, for: served[index].id))
     }
 
     private static func want(for id: ChunkID) -> ReadRequest.Want { .sequences(id.actor, version: id.version, IntervalSet(id.sequences)) }

@@ -1,7 +1,10 @@
 /// What client and server sessions have in common: reading frames, timeouts, and the ways in which a session ends.
 extension Sync {
     mutating func finished(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
-        if let index = served.firstIndex(where: { $0.id == id }) {
+        if builtIns?.session?.id == id {
+            outputs.append(.finish(id))
+            builtIns?.session = nil
+        } else if let index = served.firstIndex(where: { $0.id == id }) {
             outputs.append(.finish(id))
             served.remove(at: index)
             var actions: [SnapshotAction] = []
@@ -21,6 +24,7 @@ extension Sync {
     }
 
     mutating func lost(_ id: SessionID, now: Instant, into outputs: inout [Output]) {
+        if builtIns?.session?.id == id { builtIns?.session = nil }
         served.removeAll { $0.id == id }
         snapshotSender.sessionLost(id)
         guard let index = own.firstIndex(where: { $0.id == id }) else { return }
@@ -103,6 +107,11 @@ extension Sync {
                 return true
             }
             keepAlive(id, now: now, into: &outputs)
+        } else if builtIns?.session?.id == id, let server = builtIns?.session?.server {
+            builtIns?.session?.received(bytes, now: now)
+            read(server.address, id, now: now, into: &outputs) { sync, outputs throws(MalformedInput) in
+                try sync.readBuiltInFrame(now: now, context: context, into: &outputs)
+            }
         } else if let index = served.firstIndex(where: { $0.id == id }) {
             served[index].liveness.heardAt = now
             served[index].decoder.append(bytes)

@@ -97,6 +97,8 @@ public struct Sync {
     var landing: [Landing] = []
     /// The fetched versions that are held back until they can be merged together.
     var catchUp: CatchUp
+    /// Nil unless the node has the feature `builtInsFirst`.
+    var builtIns: BuiltInCatchUp?
     var refused = RefusedVersions()
     var refusals = RefusalTracker()
     var backlog = Backlog()
@@ -154,6 +156,7 @@ public struct Sync {
         peerDigests = DigestTracker(own: fingerprint)
         absent = AbsentVersions(own: configuration.actor)
         catchUp = CatchUp(limits: configuration.limits, stallTimeout: configuration.sync.validated.sessionTimeout / 2)
+        builtIns = configuration.attributes.features.contains(.builtInsFirst) ? BuiltInCatchUp() : nil
         partialValues = PartialValues(limits: configuration.limits)
         rates = DeliveryRates(limits: configuration.limits)
         audit = Audit(interval: configuration.sync.auditInterval)
@@ -200,9 +203,9 @@ public struct Sync {
             runRound(now: now, context: context, into: &outputs)
         case .deadlinePassed(.session(let id)):
             checkProgress(of: id, now: now, into: &outputs)
-        case .deadlinePassed(.request):
-            // The node lets every session ask on that may, at the end of each event.
-            break
+        case .deadlinePassed(.request(let id)):
+            // The other sessions need nothing here: the node lets them ask on at the end of each event.
+            reviewBuiltIns(timer: id, now: now, context: context, into: &outputs)
         }
     }
 
@@ -388,10 +391,11 @@ public struct Sync {
         SyncFrame.greeting(greeting).write(to: &writer)
         write(writer, to: id, into: &outputs)
         outputs.append(.schedule(.session(id), at: now + timeout(with: id)))
+        if builtIns?.review == nil { planBuiltInReview(timer: id, now: now, into: &outputs) }
     }
 
     /// A peer that reported its digest within this time is considered reachable.
-    private static let freshness = Duration.seconds(3)
+    static let freshness = Duration.seconds(3)
     /// A server that does not respond to the greeting within this time is considered unreachable.
     private static let greetingTimeout = Duration.seconds(4)
 

@@ -90,6 +90,8 @@ enum SyncFrame {
     private static let auditMark: UInt8 = 0xA7
     /// Precedes the resume points, which follow the wants in a request.
     private static let resumeMark: UInt8 = 0x52
+    /// Follows the wants of a request that selects the versions of built-in tables.
+    private static let builtInMark: UInt8 = 0x42
     /// Precedes the sample in a greeting.
     fileprivate static let sampleMark: UInt8 = 0x5C
     /// Follows a sketch whose sender can provide a wider one.
@@ -110,9 +112,10 @@ enum SyncFrame {
         case .state: return .state(try StateFrame(from: &reader))
         case .request:
             let byteLimit = try reader.readVarint()
-            let request = ReadRequest(wants: try reader.readWants(), byteLimit: Int(min(byteLimit, UInt64(Int32.max))))
+            var request = ReadRequest(wants: try reader.readWants(), byteLimit: Int(min(byteLimit, UInt64(Int32.max))))
             let mark = try? reader.readByte()
             if mark == auditMark { return .examine(try reader.readAuditQuestion()) }
+            request.selectsBuiltIns = mark == builtInMark
             guard mark == resumeMark else { return .request(request) }
             var points: [ResumePoint] = []
             for _ in 0..<(try reader.readListCount(of: "resume points", least: 17)) {
@@ -177,6 +180,7 @@ enum SyncFrame {
             body.write(Kind.request.rawValue)
             body.writeVarint(UInt64(max(0, request.byteLimit)))
             body.writeWants(request.wants)
+            if request.selectsBuiltIns { body.write(Self.builtInMark) }
         case .resumingRequest(let request, let points):
             body.write(Kind.request.rawValue)
             body.writeVarint(UInt64(max(0, request.byteLimit)))

@@ -27,6 +27,8 @@ struct VersionReader {
         var rowsLeft: Int
         /// False when the database has no thin version, so that no version needs that lookup.
         let hasThinVersions: Bool
+        /// The ids of the built-in tables, if the request selects their versions.
+        var builtIns: [Int64]?
 
         /// Takes a chunk if it fits, or if it is the first.
         mutating func take(_ chunk: Chunk) -> Bool {
@@ -74,10 +76,12 @@ struct VersionReader {
     func answer(_ request: ReadRequest) throws(StoreError) -> StoreReply {
         try refreshClocksIfNeeded()
         var answer = Answer(byteLimit: request.byteLimit, rowsLeft: rowLimit, hasThinVersions: try ThinVersions.areThere(connection))
+        if request.selectsBuiltIns { answer.builtIns = BuiltInTableNames.all.compactMap { clocks.catalog.table(named: $0)?.id } }
         var remaining: [ReadRequest.Want] = []
         for (index, want) in request.wants.enumerated() {
             let rest: [ReadRequest.Want]
             switch want {
+            case .versions(let actor, let versions) where request.selectsBuiltIns: rest = try serveBuiltIns(actor, versions, into: &answer)
             case .versions(let actor, let versions): rest = try serve(actor, versions, into: &answer)
             case .sequences(let actor, let version, let sequences): rest = try serve(actor, version, sequences, into: &answer)
             }
@@ -162,6 +166,37 @@ struct VersionReader {
         }
         if done > range.lowerBound { answer.takeEmpty(actor, range.lowerBound...(done - 1)) }
         return nil
+    }
+
+    /// Serves the versions of a range that wrote only to built-in tables, and names those that wrote to other tables too, because they
+    /// may have overwritten the former. Returns what did not fit.
+    private func serveBuiltIns(_ actor: ActorID, _ versions: ClosedRange<UInt64>, into answer: inout Answer) throws(StoreError)
+        -> [ReadRequest.Want]
+    {
+        let (low, high) = (max(versions.lowerBound, 1), min(versions.upperBound, Bookkeeping.lastVersion))
+        guard let builtIns = answer.builtIns, !builtIns.isEmpty, let site = sites.ordinal(of: actor), low <= high else { return [] }
+        let statement = try connection.statement(.versionsInRange)
+        try statement.bind(1, Bookkeeping.versionID(site, low))
+        try statement.bind(2, Bookkeeping.versionID(site, high))
+        defer { statement.reset() }
+        while try statement.step() {
+            let (version, keys) = (Bookkeeping.version(ofID: statement.integer(0)), statement.blob(3))
+            guard answer.versionsLeft > 0, answer.rowsLeft > 0 else { return [.versions(actor, low...version)] }
+            answer.rowsLeft -= 1
+            // An ordinary request reports a damaged list.
+            guard let tables = try? KeyList.tables(keys, in: clocks.catalog), tables.contains(where: builtIns.contains) else { continue }
+            answer.versionsLeft -= 1
+            let stored = StoredVersion(
+                actor: actor, site: site, version: version, timestamp: HybridTimestamp(ntp64: statement.unsigned(1)),
+                lastSequence: statement.unsigned(2), keys: keys)
+            if tables.allSatisfy(builtIns.contains) {
+                let rest = try serve(stored, only: nil, into: &answer)
+                if !rest.isEmpty { return rest + wants(actor, low, below: version) }
+            } else if let id = ChunkID(actor: actor, version: version, sequences: 0...0, lastSequence: stored.lastSequence) {
+                answer.chunks.append(Chunk(id: id, timestamp: stored.timestamp, body: []))
+            }
+        }
+        return []
     }
 
     // MARK: Sequence numbers of one version

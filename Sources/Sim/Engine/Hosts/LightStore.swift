@@ -102,6 +102,7 @@ final class LightStore {
     // MARK: Serving
 
     private func read(_ request: ReadRequest) -> StoreReply {
+        guard !request.selectsBuiltIns else { return .read(chunks: [], empties: [], remaining: []) }
         var chunks: [Chunk] = []
         var bytes = 0
         for (index, want) in request.wants.enumerated() {

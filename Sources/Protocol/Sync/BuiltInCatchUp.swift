@@ -1,0 +1,93 @@
+/// The state of the separate catch-up of the built-in tables (`docs/internals/anti-entropy.md`, "Built-in tables").
+struct BuiltInCatchUp: Sendable {
+    /// How often the node looks whether sync is delayed, and how long a transfer must have taken to count as a delay.
+    static let interval = Duration.seconds(1)
+    /// The pause after a session whose versions had to wait for others, and after one that could not hold them all.
+    static let blockedPause = Duration.seconds(5)
+    static let overflowPause = Duration.seconds(60)
+
+    var session: BuiltInSession?
+    /// The timer of the next look; nil if none is planned.
+    var review: (timer: SessionID, at: Instant)?
+    var notBefore = Instant.zero
+    /// The versions that servers have passed over, because they write no built-in table. It has a hole for each version of the last
+    /// session, and no more.
+    var passedOver = VersionSets()
+    /// The versions that the last session gave to the store.
+    var submitted = VersionSets()
+}
+
+/// A sync session that fetches only the versions of built-in tables. It keeps nothing if it breaks, because the next one is cheap.
+struct BuiltInSession: Sendable {
+    /// How often the session goes on to the versions that the server gained while it responded.
+    private static let roundLimit = 8
+
+    let id: SessionID
+    let server: MemberRecord
+    var decoder: FrameDecoder
+    private(set) var heardAt: Instant
+    private(set) var hasResponded = false
+    /// The bytes of the server's state so far.
+    var stateBytes = 0
+    /// The outstanding request; empty until the server's state has arrived.
+    private(set) var asked: [ReadRequest.Want] = []
+    private var queued: [ReadRequest.Want] = []
+    private var rounds = 0
+    /// The versions that the server has merged, and those of them that need no request or have been queued for one.
+    private var offered = VersionSets()
+    private(set) var examined: VersionSets
+    private(set) var content = HeldChunks()
+    /// The versions that wrote both built-in and other tables. They are left to the ordinary sessions.
+    private(set) var mixed = VersionSets()
+
+    init(id: SessionID, server: MemberRecord, decoder: FrameDecoder, passedOver: VersionSets, now: Instant) {
+        (self.id, self.server, self.decoder, examined, heardAt) = (id, server, decoder, passedOver, now)
+    }
+
+    mutating func received(_ bytes: [UInt8], now: Instant) {
+        decoder.append(bytes)
+        (heardAt, hasResponded) = (now, true)
+    }
+
+    mutating func learn(_ state: PeerState) {
+        for each in state.actors { offered.insert(state.complete(of: each.actor), of: each.actor) }
+    }
+
+    mutating func take(_ chunk: Chunk, now: Instant) throws(MalformedInput) {
+        guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
+            throw MalformedInput("chunk \(chunk.id) was not asked for")
+        }
+        if chunk.body.isEmpty { mixed.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) } else { content.append(chunk, now: now) }
+    }
+
+    mutating func take(_ empties: [EmptyVersions], now: Instant) {
+        for range in empties { for range in asked.restricting(range) { content.append(range, now: now) } }
+    }
+
+    mutating func putBack(_ remaining: [ReadRequest.Want]) throws(MalformedInput) {
+        guard remaining.count <= 2 * asked.count + 1 else {
+            throw MalformedInput("the response lists more remaining ranges than were requested")
+        }
+        queued = asked.restricting(remaining) + queued
+    }
+
+    /// The versions that the server has, and that are neither applied here nor examined. Deferred versions are among them, because only
+    /// the server's answer shows whether they may have overwritten a built-in row.
+    func unexamined(_ ledger: VersionLedger) -> VersionSets {
+        var rest = offered
+        for (actor, versions) in examined { rest.remove(versions, of: actor) }
+        return ledger.unapplied(among: rest)
+    }
+
+    /// Returns the next request's wants, or nothing if the session is done.
+    mutating func nextWants(limit: Int, _ ledger: VersionLedger) -> [ReadRequest.Want] {
+        if queued.isEmpty, rounds < Self.roundLimit {
+            rounds += 1
+            queued = unexamined(ledger).flatMap { actor, versions in versions.ranges.reversed().map { .versions(actor, $0) } }
+            examined.insert(offered)
+        }
+        asked = Array(queued.prefix(limit))
+        queued.removeFirst(asked.count)
+        return asked
+    }
+}

@@ -116,7 +116,7 @@ def test_catalog_during_rollout(workspace: Workspace) -> None:
     put(first, "agent/service/register", {"Name": "new", "Port": 81, "Check": {"CheckID": "n", "TTL": "10m"}})
     put(first, "agent/check/pass/n")
     put(first, "agent/service/deregister/old")
-    for value in (1, 2):
+    for value in ("1", "2"):
         put(first, "kv/color", value)
     write(first, "INSERT INTO accounts VALUES (1, 50)")
     write(first, "UPDATE accounts SET n = 40", "INSERT INTO svc VALUES (1, 8080)")

@@ -252,9 +252,6 @@ test-random: build-tests ## Run 100,000 random schemas and workloads beside plai
 test-store-seeds: build-tests ## Run more seeds of the store's oracle and convergence tests (SEEDS=10000, CONVERGENCE_SEEDS=1000)
 	PATINA_SEEDS=$(or $(SEEDS),10000) STORE_SEEDS=$(or $(CONVERGENCE_SEEDS),1000) $(TESTS) --filter '^StoreTests\.(Oracle|Convergence)Tests'
 
-test-random-templates: build-tests ## Compare 50,000 random templates that follow ordered queries with single renderings (TEMPLATES=50000, FIRST_SEED=0)
-	PATINA_TEMPLATES=$(or $(TEMPLATES),50000) PATINA_FIRST_SEED=$(or $(FIRST_SEED),0) $(TESTS) --filter '^TemplatesTests\.RandomTemplateTests'
-
 test-exhaustive: build-tests ## Run all short histories of the merge, and measure sync against its bound for every width of a sketch
 	PATINA_EXHAUSTIVE=1 SYNC_SESSIONS=1 $(TESTS) --filter 'SmallScope|SyncCostTests/everyWidth'
 

@@ -122,7 +122,7 @@ let package = Package(
             path: "Sources/OTLP", swiftSettings: strict),
         .target(
             name: "PatinaTemplates",
-            dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaSQLite", "PatinaIO", "PatinaClient"],
+            dependencies: ["PatinaCore", "PatinaRhai", "PatinaTOML", "PatinaJSON", "PatinaFeeds", "PatinaIO", "PatinaClient"],
             path: "Sources/Templates", swiftSettings: strict),
         .target(
             name: "PatinaServices",
@@ -258,7 +258,7 @@ let package = Package(
             path: "Tests/DNS", swiftSettings: strict),
         .testTarget(
             name: "TemplatesTests",
-            dependencies: ["PatinaTemplates", "PatinaRhai", "PatinaProtocol", "PatinaIO", "PatinaStore", "PatinaFeeds", "RandomQueries"],
+            dependencies: ["PatinaTemplates", "PatinaRhai", "PatinaProtocol", "PatinaIO"],
             path: "Tests/Templates", exclude: ["Vectors"], swiftSettings: strict),
         .testTarget(
             name: "PostgresWireTests", dependencies: ["PatinaCore", "PatinaJSON", "PatinaPostgresTypes", "PatinaPostgresWire"],

@@ -17,8 +17,14 @@ extension AgentClient {
     }
 
     /// Like `rows(of:timeout:)`, with the agent's code if it refuses the query.
-    package func rows(of statement: Statement, timeout: Duration?, code: inout ErrorCode?) throws(AgentClientError) -> BlockingRows {
-        let (response, place) = try send(.query(statement, timeout: timeout))
+    ///
+    /// - Parameter watch: the id of the watch whose snapshot it reads.
+    package func rows(
+        of statement: Statement, timeout: Duration?, watch: String? = nil, code: inout ErrorCode?
+    ) throws(AgentClientError) -> BlockingRows {
+        var request = try AgentRequest.query(statement, timeout: timeout)
+        if let watch { request.parameters.append("watch=\(watch)") }
+        let (response, place) = try send(request)
         code = response.head.errorCode
         guard response.head.status == 200 else { throw .refusal(response.head, try response.whole(place), place) }
         return try BlockingRows(response, place)

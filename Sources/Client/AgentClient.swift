@@ -123,6 +123,13 @@ public struct AgentClient: Sendable {
         EventStream(client: self, cursor: SubscriptionCursor(Statement(sql, parameters)), restarts: restart)
     }
 
+    /// Like `subscribe`, in batches that never split a transaction. The first one has all events from `begin` to `ready`.
+    public func batches(
+        of sql: String, _ parameters: Statement.Parameters = .none, restart: Bool = false
+    ) -> EventStream<[SubscriptionEvent]> {
+        EventStream(client: self, cursor: BatchCursor(Statement(sql, parameters)), restarts: restart)
+    }
+
     /// For checking an agent: starts over if the agent cannot resume, but throws `malformed` if it skips or repeats a change.
     package func subscribeStrictly(to query: Statement) -> EventStream<SubscriptionEvent> {
         EventStream(client: self, cursor: SubscriptionCursor(query, isStrict: true), restarts: true)
@@ -132,14 +139,14 @@ public struct AgentClient: Sendable {
     ///
     /// New rows are appended at the end, regardless of `ORDER BY`.
     public func live(_ sql: String, _ parameters: Statement.Parameters = .none) -> LiveRows<ResultRow> {
-        LiveRows(events: subscribe(sql, parameters, restart: true)) { (row) throws(AgentClientError) in row }
+        LiveRows(events: batches(of: sql, parameters, restart: true)) { (row) throws(AgentClientError) in row }
     }
 
     /// Like `live`, with each row decoded as `type`.
     public func live<Row: Decodable & Sendable>(
         _ sql: String, _ parameters: Statement.Parameters = .none, as type: Row.Type
     ) -> LiveRows<Row> {
-        LiveRows(events: subscribe(sql, parameters, restart: true)) { (row) throws(AgentClientError) in try row.decode(type) }
+        LiveRows(events: batches(of: sql, parameters, restart: true)) { (row) throws(AgentClientError) in try row.decode(type) }
     }
 
     /// Streams the keys of a table's changed rows. A reconnect yields another `begin` event, after which you must read the table again.

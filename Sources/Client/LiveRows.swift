@@ -5,19 +5,18 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
     public typealias Element = [Row]
     public typealias Failure = AgentClientError
 
-    let events: EventStream<SubscriptionEvent>
+    let events: EventStream<[SubscriptionEvent]>
     let decode: @Sendable (ResultRow) throws(AgentClientError) -> Row
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(stream: events.stream, decode: decode) }
 
     public struct AsyncIterator: AsyncIteratorProtocol, Sendable {
-        private var stream: ReconnectingStream<SubscriptionEvent>
+        private var stream: ReconnectingStream<[SubscriptionEvent]>
         private let decode: @Sendable (ResultRow) throws(AgentClientError) -> Row
         private var rows = RowsByID<Row>()
-        private var isWhole = false
 
         fileprivate init(
-            stream: ReconnectingStream<SubscriptionEvent>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
+            stream: ReconnectingStream<[SubscriptionEvent]>, decode: @escaping @Sendable (ResultRow) throws(AgentClientError) -> Row
         ) {
             self.stream = stream
             self.decode = decode
@@ -25,11 +24,9 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
 
         /// Waits until the result changes.
         public mutating func next(isolation actor: isolated (any Actor)?) async throws(AgentClientError) -> [Row]? {
-            while let events = try await stream.next() {
-                for event in events { try take(event) }
-                if isWhole { return rows.rows }
-            }
-            return nil
+            guard let batches = try await stream.next() else { return nil }
+            for event in batches.joined() { try take(event) }
+            return rows.rows
         }
 
         /// Like `next`, but returns nil if the result does not change in time. The stream continues afterwards, unlike after a task
@@ -37,20 +34,15 @@ public struct LiveRows<Row: Sendable>: AsyncSequence, Sendable {
         public mutating func next(
             within timeLimit: Duration, isolation actor: isolated (any Actor)? = #isolation
         ) async throws(AgentClientError) -> [Row]? {
-            let deadline = ContinuousClock.now + timeLimit
-            while case let events = try await stream.next(within: deadline - .now), !events.isEmpty {
-                for event in events { try take(event) }
-                if isWhole { return rows.rows }
-            }
-            return nil
+            let batches = try await stream.next(within: timeLimit)
+            for event in batches.joined() { try take(event) }
+            return batches.isEmpty ? nil : rows.rows
         }
 
         private mutating func take(_ event: SubscriptionEvent) throws(AgentClientError) {
             switch event {
-            case .begin:
-                rows = RowsByID()
-                isWhole = false
-            case .ready: isWhole = true
+            case .begin: rows = RowsByID()
+            case .ready: break
             case .row(let id, let row), .insert(let id, let row), .update(let id, let row): rows.set(try decode(row), id)
             case .delete(let id, _): rows.remove(id)
             }

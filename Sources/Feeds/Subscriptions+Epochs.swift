@@ -11,6 +11,7 @@ extension Subscriptions {
 
     /// Declares that the database has been served before. If the log is new nonetheless, any query may have had a subscription.
     package func noteEarlierRuns() throws(StoreError) {
+        hasRunBefore = true
         if log.isNew { try log.forgetPastQueries() }
     }
 
@@ -22,6 +23,32 @@ extension Subscriptions {
         let header = SubscriptionLog.Header(columns: subscription.plan.columns, epoch: subscription.epoch)
         try log.save(header, of: subscription.number, subscription.id)
     }
+
+    /// Whether the client got its position from another subscription, or from changes that a rollback has undone.
+    func isOfOtherHistory(_ request: SubscriptionRequest, _ subscription: Subscription) -> Bool {
+        guard let from = subscription.position(of: request), !trustsPositions else { return false }
+        if case .id(let id) = request.target { return !subscription.ids.covers(from, of: id, renews: request.renewsID) }
+        if subscription.epoch > 0, !(subscription.epoch...subscription.lastChange).contains(from) { return true }
+        // A rollback may also have undone the record that the query had a subscription.
+        let mayRepeatNumbers = !subscription.ids.former.isEmpty || hasRunBefore && subscription.epoch == 0
+        return mayRepeatNumbers && !subscription.ids.covers(from)
+    }
+
+    /// The id with which a starting client will resume. If the log misses these writes, it refuses more positions, which is safe.
+    func assignID(for request: SubscriptionRequest, _ subscription: Subscription) -> SubscriptionID {
+        if case .id(let id) = request.target, !request.renewsID, let former = subscription.ids.connect(id) {
+            try? log.save(former, of: subscription.id)
+            return id
+        }
+        if !subscription.ids.isAnnounced { try? log.save(current: subscription.ids.current, of: subscription.id) }
+        subscription.ids.isAnnounced = true
+        return subscription.ids.current
+    }
+
+    func noteDeparture(of client: SubscriptionClient, from subscription: Subscription) {
+        guard let id = client.id, let former = subscription.ids.disconnect(id, at: client.next - 1) else { return }
+        try? log.save(former, of: subscription.id)
+    }
 }
 
 extension Subscription {
@@ -31,11 +58,5 @@ extension Subscription {
         // With the subscription's id, 0 can only mean the start of this history.
         if from == 0, case .id = request.target { return epoch }
         return from
-    }
-
-    /// Whether a client that names only the query got its position from another subscription.
-    func isOfOtherHistory(_ request: SubscriptionRequest) -> Bool {
-        guard case .query = request.target, request.otherwise == nil, epoch > 0, let from = position(of: request) else { return false }
-        return !(epoch...lastChange).contains(from)
     }
 }

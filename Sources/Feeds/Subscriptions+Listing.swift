@@ -8,6 +8,8 @@ package struct SubscriptionSummary: Hashable, Sendable {
     }
 
     package var id: SubscriptionID
+    /// Every id with which a client can resume it.
+    package var ids: [SubscriptionID] = []
     /// The value of the `corro-query-hash` header.
     package var hash: UInt64
     /// The query, with its parameters expanded.
@@ -28,7 +30,7 @@ extension Subscriptions {
             // After a restart, only the log has the last change.
             let logged = subscription.isStored ? try? log.lastChange(of: subscription.number) : nil
             return SubscriptionSummary(
-                id: subscription.id, hash: subscription.hash,
+                id: subscription.ids.all[0], ids: subscription.ids.all, hash: subscription.hash,
                 sql: String(decoding: subscription.identity.utf8.prefix { $0 != 0 }, as: UTF8.self),
                 lastChange: logged ?? subscription.lastChange, runs: subscription.plan.runs,
                 costPerSecond: subscription.cost.perSecond(now: now))

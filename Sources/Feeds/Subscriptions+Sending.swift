@@ -6,16 +6,21 @@ extension Subscriptions {
     /// Starts a client's stream. Returns false if the client was refused.
     @discardableResult
     func begin(_ client: SubscriptionClient, of subscription: Subscription, _ request: SubscriptionRequest) -> Bool {
-        guard !subscription.isOfOtherHistory(request) else {
+        let isForeign = isOfOtherHistory(request, subscription)
+        guard !isForeign || request.otherwise != nil else {
             let reason = "the change in `from` belongs to a subscription that no longer exists: subscribe again without `from`"
             client.sink.refuse(.query(reason, code: .notFound))
             leave(client.number)
             return false
         }
-        client.sink.open(subscription.id, hash: subscription.hash)
+        let id = assignID(for: request, subscription)
+        client.id = id
+        client.sink.open(id, hash: subscription.hash)
         subscription.idleSince = nil
+        subscription.clients.append(client)
         client.next = subscription.lastChange + 1
-        if let from = subscription.position(of: request), request.otherwise == nil || hasChanges(behind: from, of: subscription) {
+        let position = isForeign ? nil : subscription.position(of: request)
+        if let from = position, request.otherwise == nil || hasChanges(behind: from, of: subscription) {
             guard from <= subscription.lastChange else {
                 client.sink.end(
                     .failed("change \(from) does not exist yet, the last one is \(subscription.lastChange): subscribe again without `from`")
@@ -28,7 +33,6 @@ extension Subscriptions {
             client.opening = SubscriptionClient.Opening(
                 columns: subscription.plan.columns, snapshot: subscription.rows(snapshots), time: subscription.time)
         }
-        subscription.clients.append(client)
         send(to: client, of: subscription)
         endSlowest()
         return true
@@ -88,6 +92,8 @@ extension Subscriptions {
             return .rows(rows)
         }
         guard client.next <= subscription.lastChange else { return nil }
+        // The log does not record where batches end, so all that a client has missed is one batch.
+        if client.next > client.batchEnd { client.batchEnd = subscription.lastChange }
         if let newest = subscription.newest.first(where: { $0.first == client.next }) {
             client.next = newest.last + 1
             return .changes(newest)
@@ -98,7 +104,7 @@ extension Subscriptions {
             throw .statementRefused(
                 message: "subscription already deleted older changes, min change id: \(oldest): subscribe again without `from`", sql: "")
         }
-        let changes = SubscriptionChanges(entries.map(\.change))
+        let changes = SubscriptionChanges(entries.map(\.change).filter { $0.id <= client.batchEnd }, batchEnd: client.batchEnd)
         client.next = changes.last + 1
         return .changes(changes)
     }

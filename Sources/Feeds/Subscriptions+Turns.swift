@@ -293,10 +293,11 @@ extension Subscriptions {
                     partition: change.partition, key: change.key))
         }
         subscription.newest = []
-        // Split into batches, so that a slow client holds at most one.
+        // Split into pieces, so that a slow client holds at most one.
         for piece in pieces(of: entries) {
             try log.append(Array(piece), of: subscription.number)
-            if !subscription.clients.isEmpty { subscription.newest.append(SubscriptionChanges(piece.map(\.change))) }
+            guard !subscription.clients.isEmpty else { continue }
+            subscription.newest.append(SubscriptionChanges(piece.map(\.change), batchEnd: subscription.lastChange))
         }
         subscription.snapshot = nil
         // A checkpoint is written once there are as many changes as rows, so that it costs no more than the changes.

@@ -25,6 +25,10 @@ public final class Subscriptions {
     var previousCost = Duration.zero
     /// Set only by tests.
     public var mutant: EvaluationMutant? { didSet { evaluator.mutant = mutant } }
+    /// A mutant: every id of a subscription covers all its changes.
+    package var trustsPositions = false
+    /// Whether an earlier process has served the database.
+    var hasRunBefore = false
     /// Runs slow queries. If nil, as in the simulator, all queries run on the calling thread.
     let longRuns: (any LongRuns)?
     var nextLongRun: UInt64 = 1
@@ -59,7 +63,7 @@ public final class Subscriptions {
     /// The sinks that were refused because their table does not exist. They belong to the agent, which bounds their number.
     var awaitedTables: [(table: String, sink: any AwaitingTableSink)] = []
     var tableIDs: BytewiseDictionary<SubscriptionID> = [:]
-    var changeClients: [ChangeClient] = []
+    var changeClients: [ChangeClient] = [] { didSet { feed.noteHistoryReaders(!changeClients.isEmpty) } }
     /// The clients with restricted tokens, and the schema version at which all of them were last checked.
     var restricted: [(number: ClientNumber, rights: Rights)] = []
     var admittedSchema: Int64?
@@ -176,7 +180,9 @@ public final class Subscriptions {
         changeClients.removeAll { $0.number == number }
         restricted.removeAll { $0.number == number }
         guard let subscription = owners.removeValue(forKey: number) else { return }
-        subscription.clients.removeAll { $0.number == number }
+        if let index = subscription.clients.firstIndex(where: { $0.number == number }) {
+            noteDeparture(of: subscription.clients.remove(at: index), from: subscription)
+        }
         if subscription.clients.isEmpty {
             subscription.snapshot = nil
             subscription.newest = []
@@ -250,7 +256,7 @@ public final class Subscriptions {
     private func add(_ subscription: Subscription) {
         all.append(subscription)
         byIdentity[Array(subscription.identity.utf8)] = subscription
-        byID[subscription.id] = subscription
+        for id in subscription.ids.all { byID[id] = subscription }
         subscription.plan.add(subscription)
         subscription.touched = .everything
         count(subscription)
@@ -266,7 +272,7 @@ public final class Subscriptions {
         count(subscription)
         all.removeAll { $0 === subscription }
         byIdentity[Array(subscription.identity.utf8)] = nil
-        byID[subscription.id] = nil
+        for id in subscription.ids.all { byID[id] = nil }
         subscription.plan.remove(subscription)
         forgetIfUnused(subscription.plan)
         try? log.delete(subscription.number)
@@ -283,10 +289,11 @@ public final class Subscriptions {
         do throws(StoreError) {
             let query = try evaluator.connection.examine(saved.query)
             let header = try header(of: saved, query)
+            let ids = SubscriptionIDs(SubscriptionID(.random(using: &random)), after: try log.formerIDs(of: saved.id))
             let subscription = Subscription(
                 saved.id, number: saved.number, identity: Self.identity(of: query), hash: TextHash.hash(Array(query.expanded.utf8)),
                 parameters: query.parameters, plan: try plan(for: query, keeping: header.columns))
-            subscription.epoch = header.epoch
+            (subscription.epoch, subscription.ids) = (header.epoch, ids)
             add(subscription)
             // The result stays in the log until a client returns.
             subscription.resultState = .stored

@@ -40,20 +40,27 @@ public final class HTTPServer: Sendable {
     }
 
     private let server: WebServer
+    private let watches: WatchRegistry
 
     /// - Parameter loop: serves the connections. It must outlive the server and must not be the node's loop.
     package init(_ configuration: Configuration, backend: any ClientAccess, loop: EventLoop, logger: Logger) {
         let names = ServerNames(
             own: configuration.hostNames, allowed: configuration.allowedHosts, setting: "api.allowed_hosts",
             identity: configuration.identity)
+        let handler = Self.handler(configuration, backend)
+        watches = handler.watches
         server = WebServer(
-            limits: configuration.limits.web, handler: Self.makeHandler(configuration, backend: backend), identity: configuration.identity,
+            limits: configuration.limits.web, handler: handler, identity: configuration.identity,
             // A token already defeats DNS rebinding, because a foreign page does not have it.
             names: configuration.bearerToken == nil && configuration.tokens == nil ? names : nil, loop: loop, logger: logger)
     }
 
     /// The request handler alone, for callers that provide their own connections.
     package static func makeHandler(_ configuration: Configuration, backend: any ClientAccess) -> some WebHandler {
+        handler(configuration, backend)
+    }
+
+    private static func handler(_ configuration: Configuration, _ backend: any ClientAccess) -> APIHandler {
         APIHandler(
             backend: backend,
             authorization: Authorization(
@@ -69,7 +76,10 @@ public final class HTTPServer: Sendable {
     /// Creates a server for another socket of the same agent. The two servers share their limits.
     ///
     /// - Parameter identity: the TLS certificate. Nil for plain HTTP.
-    public init(beside other: HTTPServer, identity: ServerIdentity?) { server = WebServer(beside: other.server, identity: identity) }
+    public init(beside other: HTTPServer, identity: ServerIdentity?) {
+        server = WebServer(beside: other.server, identity: identity)
+        watches = other.watches
+    }
 
     /// Listens and serves until `shutdown`. Call either this or `serve`, once.
     ///
@@ -86,5 +96,8 @@ public final class HTTPServer: Sendable {
     public func serve(_ listener: CInt, at path: String) { server.serve(listener, at: path) }
 
     /// Stops accepting connections. Returns when every request has its response, or after `grace`.
-    public func shutdown(grace: Duration) async { await server.shutdown(grace: grace) }
+    public func shutdown(grace: Duration) async {
+        watches.close()
+        await server.shutdown(grace: grace)
+    }
 }

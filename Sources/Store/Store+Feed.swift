@@ -2,13 +2,25 @@ import PatinaCore
 
 /// Publishes committed changes to subscribers and to the change history.
 extension Store {
-    /// Starts or extends the `ChangeHistory` for clients of the change stream. It is dropped after a week without a call.
+    var wallSeconds: Int64 { options.wallClock() / 1_000_000_000 }
+
+    /// Starts or extends the `ChangeHistory` for clients of the change stream. It is dropped after a week without a call or a client.
     public func keepChangeHistory() throws(StoreError) {
         try checkUsable()
-        guard context.recorder != nil else { return }
-        let now = options.wallClock() / 1_000_000_000
-        guard history.floor == nil || history.isAgeing(now) else { return }
-        try write { () throws(StoreError) in try history.keep(connection, generation: generation, now: now) }
+        let (before, now) = (history, wallSeconds)
+        guard context.recorder != nil, history.floor == nil || history.isAgeing(now) else { return }
+        do throws(StoreError) {
+            let (old, new) = try write { () throws(StoreError) -> (Int64, Int64) in
+                let old = try connection.integer("PRAGMA schema_version")
+                try history.keep(connection, generation: generation, now: now, leavesGap: !options.ignoresHistoryReaders)
+                return (old, try connection.integer("PRAGMA schema_version"))
+            }
+            // The history's table is not in the catalog. The next rollback must not take its creation for another program's work.
+            if catalog.schemaVersion == old { catalog.schemaVersion = new }
+        } catch {
+            history = before
+            throw error
+        }
         context.recorder?.invalidateTables()
     }
 
@@ -19,8 +31,11 @@ extension Store {
         recorder.feed.willCommit()
         do throws(StoreError) {
             if history.floor != nil {
-                let kept = recorder.kept()
-                try history.append(kept, limit: options.historyBytes, now: options.wallClock() / 1_000_000_000, connection)
+                let (kept, now) = (try recorder.kept(catalog, connection), wallSeconds)
+                if kept.historyCount > 0, history.isAgeing(now), recorder.feed.takeHistoryUse(), !options.ignoresHistoryReaders {
+                    try history.keep(connection, generation: generation, now: now)
+                }
+                try history.append(kept, limit: options.historyBytes, now: now, connection)
             }
             try connection.commit()
         } catch {

@@ -127,7 +127,9 @@ public final class Store: TransactionOwner {
             let identity = if let begun { begun } else { try opener.openIdentity(reservation) }
             actor = identity.sites.actors[identity.site]
             generation = identity.plan.generation
-            history = ChangeHistory(generation: identity.plan.generation)
+            history = ChangeHistory(
+                generation: generation, random: VersionPlan.scatter(actor: actor, generation: generation, wall: options.wallClock()),
+                timeout: options.historySeconds)
             life = MemberLife(
                 startedAt: UInt64(clamping: options.wallClock() / 1_000_000), floor: identity.plan.floor,
                 homeFloor: identity.homes.last?.floor ?? 0, head: identity.plan.head, homes: identity.homes)
@@ -182,7 +184,7 @@ public final class Store: TransactionOwner {
             try flushClocksOfFormerIdentity()
             try replica.restoreClock()
             try reissuePreviousVersions()
-            try history.reload(connection)
+            try history.reload(connection, now: wallSeconds)
             renumberedTables = try RowRenumbering(clocks: clocks).run(self, context)
             try SchemaEditor(replica).restoreGuards(self)
             try derived.open(self)
@@ -419,7 +421,7 @@ public final class Store: TransactionOwner {
         replica.unwritten.postponed = PostponedRanges()
         replica.unwritten.notes.forget()
         try files.acceptAll(connection)
-        try history.reload(connection)
+        try history.reload(connection, now: wallSeconds)
         try replica.sites.reload(connection)
         guard let site = replica.sites.ordinal(of: actor) else {
             throw .corrupt(message: "\(connection.name): the database's own actor is not among its sites")

@@ -53,17 +53,17 @@ final class GuardedRenderer: TemplateDatabase {
     }
 
     private let client: AgentClient
-    private let database: any TemplateDatabase
+    private let database: AgentDatabase
     /// The holds that the queries of this rendering are subject to.
     private var affecting: Set<RenderingHold> = []
     /// The last rendering failed while the agent was out of date, as `service` does if it finds no healthy instance then.
     private var failedWhileOutOfDate = false
     /// The last rendering ended without any doubt, so the next need not ask before it starts.
     private var wasCertain = false
-    /// The agent did not know the rows of a query of the last rendering. No subscription tells when that ends.
+    /// The agent did not know the rows of a query of the last rendering. No watch tells when that ends.
     private(set) var lackedRows = false
 
-    init(_ client: AgentClient, _ database: any TemplateDatabase) {
+    init(_ client: AgentClient, _ database: AgentDatabase) {
         self.client = client
         self.database = database
     }
@@ -85,7 +85,10 @@ final class GuardedRenderer: TemplateDatabase {
             hold == .notSynced || (affecting.contains(hold) && TemplateOutput(renderer.rule).present != nil)
         }
         let text: String
-        do throws(TemplateError) { text = try renderer.render(from: self, print: print) } catch {
+        do throws(TemplateError) {
+            defer { database.endSnapshot() }
+            text = try renderer.render(from: self, print: print)
+        } catch {
             failedWhileOutOfDate = before.contains(.outOfDate) || RenderingHold.outOfDate.lasts(at: client)
             // The template may have failed for a key that has not arrived yet.
             guard failedWhileOutOfDate, applies(.outOfDate) else { throw error }

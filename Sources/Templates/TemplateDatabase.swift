@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaCore
+import PatinaFeeds
 import PatinaIO
 import PatinaRhai
 
@@ -9,22 +10,50 @@ protocol TemplateDatabase: AnyObject {
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows
 }
 
-/// Sends each query to the agent, without subscribing to it.
-final class PlainDatabase: TemplateDatabase {
+/// Runs the queries of each rendering on one snapshot, and reports when a table that they read has changed since.
+final class AgentDatabase: TemplateDatabase {
     /// The agent's own timeout for one row.
     private static let rowTimeout = Duration.seconds(60)
+    /// How often a template renders if its agent has no watches.
+    private static let unwatchedInterval = Duration.seconds(1)
 
     private let client: AgentClient
+    private let changed: @Sendable () -> Void
+    /// Opened by the first query.
+    private lazy var watch = AgentWatch(client, changed: changed)
+    /// The watch's state at the first query of this rendering.
+    private var snapshot: AgentWatch.State?
+    /// When to repeat the last rendering even if no change is reported.
+    private(set) var pollInterval: Duration?
 
-    init(_ client: AgentClient) { self.client = client }
+    init(_ client: AgentClient, changed: @escaping @Sendable () -> Void = {}) { (self.client, self.changed) = (client, changed) }
+
+    /// Call this after each rendering.
+    func endSnapshot() {
+        defer { snapshot = nil }
+        switch snapshot {
+        case .open(let id)?:
+            do throws(AgentClientError) {
+                pollInterval = try client.wait(for: .endSnapshot(ofWatch: id)) ? nil : RenderSchedule.pollInterval
+            } catch {
+                // The next rendering must not continue in this snapshot.
+                (watch, pollInterval) = (AgentWatch(client, changed: changed), Self.unwatchedInterval)
+            }
+        case .unsupported?: pollInterval = Self.unwatchedInterval
+        case .failed?, nil: pollInterval = nil
+        }
+    }
 
     func rows(of statement: Statement, within budget: ScriptBudget) throws(TemplateError) -> QueryRows {
-        guard budget.allows(wait: .zero) else { throw .overBudget }
+        snapshot = snapshot ?? watch.state(within: budget.remainingTime)
+        guard budget.allows(wait: .zero), let snapshot else { throw .overBudget }
+        if case .failed(let error) = snapshot { throw TemplateError(error.description, isTemporary: true) }
+        let id: String? = if case .open(let id) = snapshot { id } else { nil }
         // The agent interrupts a query that is silent for the rest of the rendering's time. Zero would mean no timeout.
         let timeout = budget.remainingTime.flatMap { $0 < Self.rowTimeout ? $0 + .milliseconds(10) : nil }
         var code: ErrorCode?
         do throws(AgentClientError) {
-            let answer = try client.rows(of: statement, timeout: timeout, code: &code)
+            let answer = try client.rows(of: statement, timeout: timeout, watch: id, code: &code)
             let result = QueryRows(columns: answer.columns, budget)
             while let row = try answer.next() {
                 result.append(row)

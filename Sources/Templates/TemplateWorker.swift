@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaCore
+import PatinaFeeds
 import PatinaIO
 import PatinaRhai
 
@@ -14,8 +15,6 @@ public enum TemplateEvent: Sendable, Hashable {
 
 /// Keeps one file up to date with its template, on a dedicated thread, until it is stopped. Failures are reported and retried.
 public final class TemplateWorker: Sendable {
-    /// How long to wait for further changes before rendering.
-    static let debounce = Duration.milliseconds(2)
     /// How often the template's files are polled.
     static let pollInterval = Duration.milliseconds(500)
     /// A shorter `RenderingHold` is normal at a start, and is not reported.
@@ -63,13 +62,16 @@ public final class TemplateWorker: Sendable {
 
     private func run(_ gate: RenderingGuard) {
         let renderer = TemplateRenderer(rule, pool: pool)
-        let database = WatchingDatabase(client, wakeup)
+        let database = AgentDatabase(client) { [wakeup] in wakeup.ring() }
         let guarded = GuardedRenderer(client, database)
         var output = TemplateOutput(rule)
+        var schedule = RenderSchedule()
         var looks = DestinationPoller()
         // The problems of the last attempt, so that they are not reported again.
         var reported: [TemplateEvent] = []
         var pause = Self.pauses.lowerBound
+        // Renderings that leave the output as it is do not repeat a failed command before its time.
+        var failedCommand: (error: TemplateError, retry: Instant)?
         while !wakeup.isOver {
             guard gate.begin() else {
                 _ = wakeup.wait(until: .now + Self.pollInterval)
@@ -82,17 +84,29 @@ public final class TemplateWorker: Sendable {
                 if !reported.contains(event) { report(event) }
                 pending.append(event)
             }
-            if wakeup.takeRequest() { output.overwriteEdits() }
+            // The snapshot will include the changes that have been reported so far.
+            _ = wakeup.wait(until: .now)
+            if wakeup.takeRequest() {
+                output.overwriteEdits()
+                failedCommand = nil
+            }
+            schedule.begin(now: .now)
+            var (rendered, isWritten) = (Instant?.none, false)
             do throws(TemplateError) {
                 try renderer.load()
-                database.beginRendering()
-                defer { database.endRendering() }
                 let outcome = try guarded.render(renderer) { [report] in report(.printed($0)) }
+                rendered = .now
                 for warning in renderer.warnings { reportOnce(.warned(warning)) }
-                if !database.subscriptionWarnings.isEmpty { reportOnce(.warned(database.subscriptionWarnings.joined(separator: "\n"))) }
                 gate.end()
                 switch outcome {
-                case .text(let text): try publish(text, &output)
+                case .text(let text):
+                    isWritten = try output.write(text)
+                    if isWritten { report(.written(path: rule.destination, bytes: text.utf8.count)) }
+                    if !isWritten, output.isPending, let failedCommand, .now < failedCommand.retry { throw failedCommand.error }
+                    do throws(TemplateError) { if output.isPending { try output.runCommand() } } catch {
+                        failedCommand = (error, .now + pause)
+                        throw error
+                    }
                 case .held(let reason): hold = reason
                 }
                 pause = Self.pauses.lowerBound
@@ -104,13 +118,14 @@ public final class TemplateWorker: Sendable {
                 retry = .now + pause
                 pause = min(pause * 2, guarded.lackedRows ? Self.unknownRowsPause : Self.pauses.upperBound)
             }
+            schedule.finish(now: rendered ?? .now, changedOutput: isWritten, poll: database.pollInterval)
             if output.isEdited { reportOnce(editNotice) }
             reported = pending
             if let hold {
                 wait(during: hold)
                 continue
             }
-            waitForChange(renderer, guarded, &output, &looks, retry) { [editNotice, report] in
+            waitForChange(renderer, guarded, &output, &looks, &schedule, retry) { [editNotice, report] in
                 guard !reported.contains(editNotice) else { return }
                 reported.append(editNotice)
                 report(editNotice)
@@ -137,26 +152,17 @@ public final class TemplateWorker: Sendable {
                 + "changes; 'patina reload' makes an agent rewrite its files immediately")
     }
 
-    private func publish(_ text: String, _ output: inout TemplateOutput) throws(TemplateError) {
-        let isNew = try output.write(text)
-        if isNew { report(.written(path: rule.destination, bytes: text.utf8.count)) }
-        if output.isPending { try output.runCommand() }
-    }
-
     /// - Parameters:
     ///   - retry: when to continue regardless, after a failure.
     ///   - noteEdit: called while the destination has external edits.
     private func waitForChange(
         _ renderer: TemplateRenderer, _ guarded: GuardedRenderer, _ output: inout TemplateOutput, _ looks: inout DestinationPoller,
-        _ retry: Instant?, noteEdit: () -> Void
+        _ schedule: inout RenderSchedule, _ retry: Instant?, noteEdit: () -> Void
     ) {
         while !wakeup.isOver {
             let look = Instant.now + Self.pollInterval
-            if wakeup.wait(until: retry.map { min($0, look) } ?? look) {
-                // The changes of one transaction to several queries arrive close together.
-                _ = wakeup.wait(until: .now + Self.debounce)
-                return
-            }
+            if wakeup.wait(until: min(look, retry ?? look, schedule.due ?? look)) { schedule.noteChange() }
+            if wakeup.isRequested || schedule.due.map({ $0 <= .now }) == true { return }
             if renderer.hasChangedFiles { return }
             if let retry {
                 if Instant.now >= retry || guarded.hasAgentRecovered { return }
@@ -182,7 +188,7 @@ extension TemplateRule {
     ) throws(TemplateError) -> [String] {
         let renderer = TemplateRenderer(self)
         try renderer.load()
-        let text = try GuardedRenderer(client, PlainDatabase(client)).renderSoon(renderer, print: print)
+        let text = try GuardedRenderer(client, AgentDatabase(client)).renderSoon(renderer, print: print)
         var output = TemplateOutput(self)
         _ = try output.write(text)
         do throws(TemplateError) {
@@ -211,7 +217,7 @@ extension TemplateRule {
     ) throws(TemplateError) -> String {
         let renderer = TemplateRenderer(self)
         try renderer.load()
-        let text = try GuardedRenderer(client, PlainDatabase(client)).renderSoon(renderer, print: print)
+        let text = try GuardedRenderer(client, AgentDatabase(client)).renderSoon(renderer, print: print)
         for warning in renderer.warnings { warn(warning) }
         let present = TemplateOutput(self).present
         return TextDifference.unified(present.map { String(decoding: $0, as: UTF8.self) }, text, path: destination)

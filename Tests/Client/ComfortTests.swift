@@ -64,7 +64,7 @@ struct ComfortTests {
             #expect(try await rows.next(within: .seconds(60)) == [])
             let words = told.mutex.withLock { $0 }
             #expect(words.first?.contains("the request timed out") == true && words.last == "back")
-            #expect(gateway.seen.first?.target == "/v1/subscriptions?heartbeat=1")
+            #expect(gateway.seen.first?.target == "/v1/subscriptions?batches=true&heartbeat=1")
         }
     }
 

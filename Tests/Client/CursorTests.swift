@@ -18,11 +18,24 @@ extension StreamCursor {
 
     private func lost(_ reason: String) -> AgentClientError { .lost(request: "GET test", reason: reason) }
 
+    private func resuming(_ change: Int) -> [String] { ["from=\(change)", "skip_rows=true", "renew=true", "batches=true"] }
+
+    @Test("batches: events wait for the end of their batch, also across a reconnect")
+    func batches() throws {
+        var cursor = BatchCursor("S")
+        _ = cursor.opened(id: "i")
+        #expect(try cursor.take(#"{"columns":["a"]}"#, #"{"row":[1,["x"]]}"#, #"{"eoq":{"change_id":0}}"#).map(\.count) == [3])
+        #expect(try cursor.take(#"{"batch_end":2}"#, #"{"change":["insert",2,["y"],1]}"#).isEmpty)
+        _ = cursor.opened(id: "j")
+        #expect(try cursor.next().request == .get("/v1/subscriptions/j", resuming(1)))
+        #expect(try cursor.take(#"{"change":["delete",1,["x"],2]}"#) == [[.insert(id: 2, row("y")), .delete(id: 1, row("x"))]])
+    }
+
     @Test("subscription: goes on behind the last change")
     func subscription() throws {
         var cursor = SubscriptionCursor(Statement("SELECT a FROM t", [1]))
         let first = try cursor.next()
-        #expect(first.request.target == "/v1/subscriptions" && first.lostStatus == nil)
+        #expect(first.request.target == "/v1/subscriptions?batches=true" && first.lostStatus == nil)
         #expect(first.request.body == Array(#"["SELECT a FROM t",[1]]"#.utf8))
         #expect(cursor.opened(id: "an id") == nil)
         let events = try cursor.take(
@@ -33,7 +46,7 @@ extension StreamCursor {
                 .begin(columns: ["a"], reason: nil), .row(id: 1, row("x")), .ready, .insert(id: 2, row("y")), .update(id: 2, row("z")),
                 .delete(id: 1, row("x")),
             ])
-        #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/an%20id", ["from=7", "skip_rows=true"]), lostStatus: 404))
+        #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/an%20id", resuming(7)), lostStatus: 404))
         #expect(cursor.opened(id: "an id") == nil)
         #expect(try cursor.take(#"{"change":["delete",2,["z"],8]}"#) == [.delete(id: 2, row("z"))])
     }
@@ -45,7 +58,7 @@ extension StreamCursor {
         _ = try cursor.take(#"{"columns":["a"]}"#, #"{"row":[1,["x"]]}"#)
         #expect(throws: lost("the connection broke before all rows had arrived")) { try cursor.next() }
         #expect(try cursor.take(#"{"eoq":{"change_id":0}}"#) == [.ready])
-        #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/i", ["from=0", "skip_rows=true"]), lostStatus: 404))
+        #expect(try cursor.next() == StreamCall(request: .get("/v1/subscriptions/i", resuming(0)), lostStatus: 404))
         _ = cursor.opened(id: "i")
         #expect(try cursor.take(#"{"change":["delete",1,["x"],1]}"#).count == 1)
     }
@@ -58,7 +71,7 @@ extension StreamCursor {
         #expect(throws: lost("change 3 came after change 1")) { try cursor.take(#"{"change":["insert",2,["y"],3]}"#) }
         #expect(throws: lost("the schema changed")) { try cursor.take(#"{"error":"the schema changed"}"#) }
         cursor.restart(because: "it is gone")
-        #expect(try cursor.next() == StreamCall(request: .post("/v1/subscriptions", body: Array(#""S""#.utf8))))
+        #expect(try cursor.next() == StreamCall(request: .post("/v1/subscriptions", ["batches=true"], body: Array(#""S""#.utf8))))
         _ = cursor.opened(id: "j")
         #expect(try cursor.take(#"{"columns":["b"]}"#) == [.begin(columns: ["b"], reason: "it is gone")])
         #expect(throws: AgentClientError.self) { try cursor.take(#"{"position":1}"#) }

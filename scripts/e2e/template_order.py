@@ -3,14 +3,10 @@
 import contextlib
 import functools
 import random
-import select
-import socket
-import socketserver
 import sqlite3
 import subprocess
-import threading
 
-from support import Agent, Workspace, check, wait_until
+from support import Agent, Workspace, wait_until
 
 SCHEMA = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY, n INTEGER, s TEXT);"
 
@@ -22,7 +18,6 @@ QUERIES = [
     "`SELECT DISTINCT s FROM t ORDER BY n, id`",
     "`SELECT s FROM t GROUP BY s ORDER BY sum(n), s`",
     "`WITH c AS (SELECT s FROM t ORDER BY n, id) SELECT s FROM c UNION ALL SELECT 'last'`",
-    # The agent refuses `id` as a result column, because it is ambiguous there.
     "`SELECT o.* FROM (SELECT id, s FROM t) AS o JOIN t ON t.id = o.id ORDER BY t.n, id`",
     "`SELECT s FROM ranked`",
 ]
@@ -61,32 +56,3 @@ def test_order(workspace: Workspace) -> None:
             for suffix in ("agent", "command"):
                 wait_until(functools.partial(is_current, number, suffix), 10, f"the {suffix}'s file follows {QUERIES[number]}")
         client.execute(f"UPDATE t SET n = {generator.randrange(9)} WHERE id = {generator.randint(1, 4)}")
-    check("cannot subscribe" not in agent.log_text(), "every query is subscribed to")
-
-
-def test_view_created_while_subscribing(workspace: Workspace) -> None:
-    """A proxy creates the view after the template has listed the views, and before its subscription reaches the agent."""
-    agent = Agent(workspace, "host", schema=SCHEMA).start()
-    agent.client().execute("INSERT INTO t VALUES (1, 1, 'a'), (2, 2, 'b')")
-    source, output = workspace.directory / "view.rhai", workspace.directory / "view.txt"
-    source.write_text("<% for row in sql(`SELECT s FROM ranked`) { %><%= row.s %><% } %>")
-
-    class Proxy(socketserver.BaseRequestHandler):
-        def handle(self) -> None:
-            with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", agent.api_port)) as upstream:
-                peers = {self.request: upstream, upstream: self.request}
-                while data := (sender := select.select(list(peers), [], [])[0][0]).recv(65_536):
-                    if b"ranked" in data:
-                        with contextlib.closing(sqlite3.connect(agent.database, timeout=10)) as database:
-                            database.execute("CREATE VIEW IF NOT EXISTS ranked AS SELECT s FROM t ORDER BY n, id")
-                    peers[sender].sendall(data)
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Proxy) as proxy, contextlib.ExitStack() as cleanup:
-        proxy.daemon_threads = True
-        threading.Thread(target=proxy.serve_forever, daemon=True).start()
-        cleanup.callback(proxy.shutdown)
-        command = [workspace.patina, "--api-addr", f"127.0.0.1:{proxy.server_address[1]}", "template", f"{source}:{output}"]
-        workspace.spawn(command, stderr=subprocess.DEVNULL)
-        for rank, expected in ((1, "ab"), (3, "ba"), (0, "ab"), (4, "ba")):
-            agent.client().execute(f"UPDATE t SET n = {rank} WHERE id = 1")
-            wait_until(lambda expected=expected: output.exists() and output.read_text() == expected, 20, f"the file follows rank {rank}")

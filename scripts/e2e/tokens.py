@@ -165,6 +165,9 @@ def test_routes(workspace: Workspace) -> None:
 
     known = requests("rows") | {"GET /v1/subscriptions/{id}": ("follow", f"GET /v1/subscriptions/{subscription('rows')}", None)}
     known |= {request: ("", request, None) for request in ("GET /v1/health", "GET /v1/ready")}
+    watch = host.curl("everything").follow("POST /v1/watches", None)
+    watch_id = next(line.split()[1] for line in iter(watch.next, None) if line.startswith("patina-watch"))
+    known |= {route: ("read", route.format(id=watch_id), None) for route in ("POST /v1/watches", "POST /v1/watches/{id}")}
     check_equal(host.status(None, "GET /"), 200, "the start page")
     paths = json.loads(body_of(host.curl(None).ask("GET /v1/openapi.json")))["paths"]
     described = [f"{method.upper()} {path}" for path, methods in paths.items() for method in methods]

@@ -23,7 +23,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 from harness import Failure, Workspace, check, check_equal  # noqa: E402
 
-ENDLESS = ("/v1/subscriptions", "/v1/updates/", "/v1/changes")
+ENDLESS = ("/v1/subscriptions", "/v1/updates/", "/v1/changes", "/v1/watches")
 # How long an agent may take for an answer, in seconds.
 PATIENCE = 30
 STATEMENTS = [

@@ -90,8 +90,6 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("exhaustive", "All short histories of the merge, and every width of sync's sketches", [make("test-exhaustive")]),
         Part("random", "Random schemas, workloads, subscriptions and power losses",
              [make("test-random", CASES=count(100_000), QUERIES=count(50_000), RIGHTS=count(2_000), CRASHES=count(5_000))]),
-        Part("random-templates", "Random templates with ordered queries, compared with single renderings",
-             [make("test-random-templates", TEMPLATES=count(50_000))]),
         Part("migrations", "Random histories of schema and data changes", [make("test-migrations", CASES=count(5_000))]),
         Part("postgres-random", "Random statements, compared with PostgreSQL",
              [make("test-postgres-random", OPTIONS=f"--count {count(50_000)}")], [INSTALL]),

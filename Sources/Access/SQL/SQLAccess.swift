@@ -38,6 +38,11 @@ package protocol SQLAccess: Sendable {
     /// - Returns: a function that cancels the query.
     func query(_ statement: Statement, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void
 
+    /// Creates a watch, which lasts as long as a reference to it. Nil if the node has none.
+    ///
+    /// - Parameter changed: called on any thread, at most once for each snapshot. It must be fast.
+    func makeWatch(changed: @escaping @Sendable () -> Void) -> (any SnapshotWatch)?
+
     /// Subscribes to a query: `sink` receives its rows and then every change to them.
     ///
     /// - Returns: a function that unsubscribes.
@@ -71,6 +76,16 @@ package protocol SQLAccess: Sendable {
     func writing(_ kind: WriteKind) -> Self
 }
 
+/// Runs queries on one snapshot, and reports when a table that they read has changed since that snapshot.
+package protocol SnapshotWatch: AnyObject, Sendable {
+    /// Like `SQLAccess.query`, one query at a time. The first one after `endSnapshot` opens a new snapshot.
+    func query(_ statement: Statement, by principal: Principal, timeout: Duration?, into sink: any RowSink) -> @Sendable () -> Void
+
+    /// - Returns: false if a result can also change without a report, for example with the time.
+    @discardableResult
+    func endSnapshot() -> Bool
+}
+
 /// What a transaction writes. It decides whether the transaction waits at the host's start, and whether a removed host accepts it.
 package enum WriteKind: Sendable {
     case application
@@ -81,6 +96,7 @@ package enum WriteKind: Sendable {
 }
 
 extension SQLAccess {
+    package func makeWatch(changed: @escaping @Sendable () -> Void) -> (any SnapshotWatch)? { nil }
     package func traced(under span: ActiveSpan) -> Self { self }
     package func writing(_ kind: WriteKind) -> Self { self }
 }

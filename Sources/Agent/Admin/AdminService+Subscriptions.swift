@@ -21,7 +21,9 @@ extension AdminService {
         guard hash != nil || id != nil else { return [.failure("specify hash or id for subscription", code: .badRequest)] }
         return await administering { node throws(StoreError) in
             let (summaries, file) = try await node.subscriptionSummaries()
-            let found = summaries.first { hash == nil ? $0.id.description == id?.description : $0.hashText == hash }
+            let found = summaries.first {
+                hash == nil ? ([$0.id] + $0.ids).contains { $0.description == id?.description } : $0.hashText == hash
+            }
             guard let found else { return [.failure("unknown subscription hash or id", code: .notFound)] }
             let document = JSONValue.members(
                 ("id", .string(found.id.description)), ("hash", .string(found.hashText)), ("path", file.map(JSONValue.string) ?? .null),

@@ -11,6 +11,8 @@ enum ResponseLine: Hashable, Sendable {
     case end(change: UInt64?)
     /// A change to a subscription's result.
     case resultChange(Kind, row: UInt64, values: [Value], id: UInt64)
+    /// The following changes belong together, up to this one.
+    case batchEnd(UInt64)
     case notice(Kind, key: [Value])
     /// The feed's position: the id of the last change so far.
     case position(UInt64)
@@ -56,6 +58,7 @@ enum ResponseLine: Hashable, Sendable {
             guard let kind, numbers.count == 2, rows.count == 1 else { throw reader.shape("a change has a kind, a row and a number") }
             return .resultChange(kind, row: numbers[0], values: rows[0], id: numbers[1])
         case "change": return .rowChange(try ReplicatedChange(&reader))
+        case "batch_end": return .batchEnd(try number(&reader))
         case "notify":
             let (_, rows, kind) = try parts(&reader)
             guard let kind, rows.count == 1 else { throw reader.shape("a notice has a kind and a key") }

@@ -21,6 +21,8 @@ struct SubscriptionCursor: StreamCursor {
     private var id: String?
     /// The last change that was delivered. Nil until the initial rows are complete.
     private var change: UInt64?
+    /// The end of the last batch that the agent announced.
+    private var batchEnd: UInt64 = 0
     /// Nil until the result has begun.
     private var columns: [String]?
     private var reason: String?
@@ -29,16 +31,20 @@ struct SubscriptionCursor: StreamCursor {
 
     init(_ statement: Statement, isStrict: Bool = false) { (self.statement, self.isStrict) = (statement, isStrict) }
 
+    /// Whether the events so far add up to the query's result at one moment.
+    var isConsistent: Bool { change.map { $0 >= batchEnd } ?? false }
+
     func next() throws(AgentClientError) -> StreamCall {
-        let beginning = AgentRequest.post("/v1/subscriptions", body: try statement.json())
+        let beginning = AgentRequest.post("/v1/subscriptions", ["batches=true"], body: try statement.json())
         guard columns != nil else { return StreamCall(request: beginning) }
         guard let id, let change else { throw .lost(request: place, reason: "the connection broke before all rows had arrived") }
         // Without `skip_rows`, `from=0` would mean: from the beginning, with all rows.
-        return StreamCall(request: .get("/v1/subscriptions/\(id)", ["from=\(change)", "skip_rows=true"]), lostStatus: 404)
+        let parameters = ["from=\(change)", "skip_rows=true", "renew=true", "batches=true"]
+        return StreamCall(request: .get("/v1/subscriptions/\(id)", parameters), lostStatus: 404)
     }
 
     mutating func opened(id: String?) -> SubscriptionEvent? {
-        self.id = id.map(AgentRequest.encoded)
+        (self.id, batchEnd) = (id.map(AgentRequest.encoded), 0)
         return nil
     }
 
@@ -59,6 +65,9 @@ struct SubscriptionCursor: StreamCursor {
             case .update: return .update(id: row, result)
             case .delete: return .delete(id: row, result)
             }
+        case (.batchEnd(let end), .some):
+            batchEnd = end
+            return nil
         case (.columns(let names), nil):
             columns = names
             return .begin(columns: names, reason: reason)
@@ -74,5 +83,30 @@ struct SubscriptionCursor: StreamCursor {
     mutating func restart(because reason: String) {
         self = SubscriptionCursor(statement, isStrict: isStrict)
         self.reason = reason
+    }
+}
+
+/// Holds a subscription's events back until they add up to the query's result at one moment.
+struct BatchCursor: StreamCursor {
+    private var cursor: SubscriptionCursor
+    private var held: [SubscriptionEvent] = []
+
+    init(_ statement: Statement) { cursor = SubscriptionCursor(statement) }
+
+    func next() throws(AgentClientError) -> StreamCall { try cursor.next() }
+
+    mutating func opened(id: String?) -> [SubscriptionEvent]? { cursor.opened(id: id).map { [$0] } }
+
+    mutating func take(_ line: ResponseLine, _ place: String) throws(AgentClientError) -> [SubscriptionEvent]? {
+        guard let event = try cursor.take(line, place) else { return nil }
+        held.append(event)
+        guard cursor.isConsistent else { return nil }
+        defer { held = [] }
+        return held
+    }
+
+    mutating func restart(because reason: String) {
+        cursor.restart(because: reason)
+        held = []
     }
 }

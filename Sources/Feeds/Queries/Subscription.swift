@@ -6,7 +6,9 @@ import PatinaStore
 /// Four values say what happens to it next: `resultState` is where the result is, `touched` is which part of it is stale, `longRun` is
 /// whether another thread is computing it, and `placement` is which thread its next run may use.
 final class Subscription {
+    /// The first of its `ids`.
     let id: SubscriptionID
+    var ids: SubscriptionIDs
     /// The subscription's key in the `SubscriptionLog`.
     let number: Int64
     /// The SQL with expanded parameters, plus a suffix if that alone is ambiguous.
@@ -100,6 +102,7 @@ final class Subscription {
 
     init(_ id: SubscriptionID, number: Int64, identity: String, hash: UInt64, parameters: [Value], plan: QueryPlan) {
         self.id = id
+        ids = SubscriptionIDs(id)
         self.number = number
         self.identity = identity
         self.hash = hash
@@ -168,6 +171,10 @@ final class SubscriptionClient {
     let sink: any SubscriptionSink
     /// The next change to send.
     var next: UInt64
+    /// The id with which it will resume. Nil until its stream has started.
+    var id: SubscriptionID?
+    /// The last change of the batch that it is receiving.
+    var batchEnd: UInt64 = 0
     /// The columns and initial rows that are still to be sent.
     var opening: Opening?
     /// The sink is full.

@@ -30,7 +30,7 @@ final class SubscriptionLog {
         var key: [UInt8]
     }
 
-    private let connection: Connection
+    let connection: Connection
     /// The log did not exist before it was opened.
     private(set) var isNew = false
     /// At least the number of rows in `past_queries`.
@@ -48,6 +48,7 @@ final class SubscriptionLog {
     private static let addedTables = [
         "CREATE TABLE IF NOT EXISTS headers (number INTEGER PRIMARY KEY, id BLOB NOT NULL, columns BLOB NOT NULL, epoch INTEGER NOT NULL)",
         "CREATE TABLE IF NOT EXISTS past_queries (hash INTEGER PRIMARY KEY)",
+        "CREATE TABLE IF NOT EXISTS ids (first_id BLOB, id BLOB, run_end INTEGER, reach INTEGER, PRIMARY KEY (first_id, id)) WITHOUT ROWID",
     ]
     /// The version of the layout above. A log with another version is reset.
     private static let format: Int64 = 1
@@ -70,6 +71,7 @@ final class SubscriptionLog {
             if try !continues(boot) { try reset() }
             try connection.execute("BEGIN IMMEDIATE")
             for definition in Self.addedTables { try connection.execute(definition) }
+            try closeIDs()
             pastQueries = Int(try connection.integer("SELECT count(*) FROM past_queries"))
             try write(meta: "boot", .text(Array(boot.utf8)))
             try write(meta: "closed", .integer(0))
@@ -89,7 +91,7 @@ final class SubscriptionLog {
 
     private func reset() throws(StoreError) {
         try connection.execute("BEGIN IMMEDIATE")
-        for table in ["changes", "results", "queries", "headers", "past_queries", "meta"] {
+        for table in ["changes", "results", "queries", "headers", "past_queries", "ids", "meta"] {
             try connection.execute("DROP TABLE IF EXISTS \(table)")
         }
         for definition in Self.tables { try connection.execute(definition) }

@@ -32,6 +32,8 @@ public struct SubscriptionRequest: Sendable {
     /// The query to start over with if the subscription or the changes after `from` are gone, for clients that cannot retry themselves. If
     /// nil, the request is refused.
     public var otherwise: Statement?
+    /// The client replaces its id with that of each response; see `SubscriptionIDs`.
+    package var renewsID = false
 
     public init(_ target: Target, from: UInt64? = nil, skipsRows: Bool = false, otherwise: Statement? = nil) {
         self.target = target
@@ -115,17 +117,20 @@ public struct SubscriptionChange: Hashable, Sendable {
     }
 }
 
-/// An atomic batch of changes. After it, the result matches the query at one moment.
+/// Consecutive changes of one batch.
 public final class SubscriptionChanges: Sendable {
     /// At least one, in ascending order of id.
     public let changes: [SubscriptionChange]
-    /// The batch's wire encodings, shared by all clients.
+    /// The id of the batch's last change, which may come in a later message. After it, the result matches the query at one moment.
+    public let batchEnd: UInt64
+    /// The changes' wire encodings, shared by all clients.
     public let encodings = EncodingCache()
 
     /// - Parameter changes: at least one.
-    public init(_ changes: [SubscriptionChange]) {
+    public init(_ changes: [SubscriptionChange], batchEnd: UInt64? = nil) {
         precondition(!changes.isEmpty, "a batch has changes")
         self.changes = changes
+        self.batchEnd = batchEnd ?? changes[changes.count - 1].id
     }
 
     public var first: UInt64 { changes[0].id }

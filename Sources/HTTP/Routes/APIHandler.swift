@@ -22,6 +22,7 @@ final class APIHandler: AnyThreadHandler {
     /// One limit for each `Route.Lane`.
     private let lanes: [ConcurrencyLimit]
     private let turns = LargeRequestQueue()
+    let watches = WatchRegistry()
     let memory: StatementMemory
     /// The cached response of `/v1/cluster`. Nil if that route and the cluster page are disabled.
     let overview: CachedResponse<ClusterSnapshot>?

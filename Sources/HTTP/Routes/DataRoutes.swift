@@ -60,26 +60,27 @@ extension APIHandler {
         let statement = try StatementDecoder.statement(call.request.body)
         let position = try query.position()
         let (access, inlineCodes) = (sql(for: call), call.request.head.wantsInlineCodes)
-        guard limit.enter() else { return exchange.respond(.overloaded) }
-        guard position.isEmpty else {
-            let task = Task {
-                guard await access.waitUntilSeen(position, timeout: (timeout ?? limits.queryTimeout) ?? DurableWait.longestTimeout)
-                else {
-                    limit.leave()
-                    return exchange.respond(
-                        .error(
-                            503, "the versions in `after` have not reached this node: try again later, or query the node that wrote them",
-                            code: .timeout))
-                }
-                let answer = QueryResponseWriter(
-                    to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
-                exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
-            }
-            return exchange.onGone { task.cancel() }
+        let (principal, watchID) = (call.bearer.map { Principal.named($0) } ?? .anonymous, query.text("watch"))
+        let rowTimeout: Duration? = timeout ?? limits.queryTimeout
+        @Sendable func run() {
+            let watch = watchID.flatMap { watches[$0] }
+            guard watchID == nil || watch != nil else { return exchange.respond(.unknownWatch) }
+            // One version can release many reads at once. They queue for the database instead of failing after their wait.
+            if !position.isEmpty { limit.force() } else if !limit.enter() { return exchange.respond(.overloaded) }
+            let answer = QueryResponseWriter(
+                to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
+            exchange.onGone(
+                watch?.query(statement, by: principal, timeout: rowTimeout, into: answer)
+                    ?? access.query(statement, timeout: rowTimeout, into: answer))
         }
-        let answer = QueryResponseWriter(
-            to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
-        exchange.onGone(access.query(statement, timeout: timeout ?? limits.queryTimeout, into: answer))
+        if position.isEmpty { return run() }
+        // The waits have a limit of their own, so that they cannot block other queries.
+        let task = Task {
+            if await access.waitUntilSeen(position, timeout: rowTimeout ?? DurableWait.longestTimeout) { return run() }
+            let reason = "the versions in `after` have not reached this node: try again later, or query the node that wrote them"
+            exchange.respond(.error(503, reason, code: .timeout))
+        }
+        exchange.onGone { task.cancel() }
     }
 
     /// Responds once other nodes have confirmed the transaction. It is committed locally, so the status is 200 either way.

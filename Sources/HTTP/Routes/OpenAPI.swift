@@ -44,6 +44,7 @@ enum OpenAPI {
         case transaction = "Transaction"
         case lines = "Lines"
         case counts = "Counts"
+        case snapshotEnd = "SnapshotEnd"
         case health = "Health"
         case ready = "Ready"
         case cluster = "Cluster"
@@ -124,6 +125,8 @@ enum OpenAPI {
               "Counts": { "description": "The total row count, and the names of unknown tables", "content": { "application/json": {
                 "schema": { "type": "object", "required": ["total_row_count", "invalid_tables"], "properties": {
                   "total_row_count": { "type": "integer" }, "invalid_tables": { "type": "array", "items": { "type": "string" } } } } } } },
+              "SnapshotEnd": { "description": "Whether the watch reports every change", "content": { "application/json": {
+                "schema": { "type": "object", "required": ["complete"], "properties": { "complete": { "type": "boolean" } } } } } },
               "Health": { \#(errorHeader),
                 "description": "Statistics of the node", "content": { "application/json": { "schema": { "type": "object" } } } },
               "Ready": { \#(errorHeader), "description": "True or false", "content": { "application/json": {

@@ -3,7 +3,9 @@ import PatinaWeb
 /// The routes of the API.
 extension Route {
     /// In matching order, so the busiest routes come first. Routes of one lane are adjacent.
-    static let all = [transactions, queries, subscriptions, subscription, updates, changes, tableStats, health, ready, status, cluster]
+    static let all = [
+        transactions, queries, subscriptions, subscription, updates, changes, watches, watch, tableStats, health, ready, status, cluster,
+    ]
 
     static let pages = [
         Route("/", .harmless, lane: .status, page: Response(status: 200, contentType: "text/html; charset=utf-8", body: StartPage.html)),
@@ -42,6 +44,7 @@ extension Route {
                 .init(
                     "after", "Wait until this node has these transactions: a comma-separated list of actor_id:version, or positions",
                     #""type": "string", "pattern": "^[0-9a-f]{32}:[0-9]{1,9}$""#),
+                .init("watch", "Read the snapshot of this watch", #""type": "string""#),
             ], body: .select, responses: stream
         ) { try $0.handleQuery($1) })
 
@@ -51,12 +54,12 @@ extension Route {
             "Subscribe to a query as Server-Sent Events, for browsers",
             parameters: [
                 .init("query", required: true, "A SELECT", #""type": "string""#),
-                .init("params", "A JSON array or object", #""type": "string""#),
+                .init("params", "A JSON array or object", #""type": "string""#), .batches,
             ], responses: stream
         ) { try $0.handleBrowser($1) },
         post: Operation(
-            "Subscribe to a query: its rows, then every change", parameters: [.from, .skipRows, .heartbeat, .inlineCodes], body: .select,
-            responses: stream
+            "Subscribe to a query: its rows, then every change", parameters: [.from, .skipRows, .batches, .heartbeat, .inlineCodes],
+            body: .select, responses: stream
         ) { try $0.handleNewSubscription($1) })
 
     private static let subscription = Route(
@@ -65,7 +68,7 @@ extension Route {
             "Resume a subscription; after a 404, subscribe again",
             parameters: [
                 .init("id", in: .path, "The value of the corro-query-id response header", #""type": "string", "format": "uuid""#), .from,
-                .skipRows,
+                .skipRows, .init("renew", "Respond with the id to use from now on", #""type": "boolean""#), .batches,
                 .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.handleKnownSubscription($1) })
@@ -87,6 +90,20 @@ extension Route {
                 .init("tables", "A comma-separated list of tables; all tables by default", #""type": "string""#), .heartbeat, .inlineCodes,
             ], responses: stream
         ) { try $0.handleChanges($1) })
+
+    private static let watches = Route(
+        "/v1/watches", .reads, lane: .feeds, needs: .read,
+        post: Operation("Report changes to the tables that a snapshot has read", parameters: [.heartbeat], responses: stream) {
+            try $0.handleNewWatch($1)
+        })
+
+    private static let watch = Route(
+        "/v1/watches/{id}", .reads, lane: .feeds, needs: .read,
+        post: Operation(
+            "End a watch's snapshot",
+            parameters: [.init("id", in: .path, "The value of the patina-watch response header", #""type": "string", "minLength": 1"#)],
+            responses: ["200": .snapshotEnd, "503": .later]
+        ) { $0.handleSnapshotEnd($1) })
 
     private static let tableStats = Route(
         "/v1/table_stats", .reads, lane: .counts, needs: .read,
@@ -161,6 +178,7 @@ extension OpenAPI.Parameter {
     fileprivate static let inlineCodes = Self(
         "\(ErrorHeader.optIn)", in: .header, "Add a code field beside each error field in streams and statement results",
         #""type": "string", "enum": ["true"]"#)
+    fileprivate static let batches = Self("batches", "Announce the last change of each batch", #""type": "boolean""#)
     fileprivate static let skipRows = Self("skip_rows", "Send only changes, without the initial rows", #""type": "boolean""#)
 }
 

@@ -16,22 +16,23 @@ extension APIHandler {
 
     private func subscribe(_ target: SubscriptionRequest.Target, _ call: Route.Call) throws {
         let query = call.query
-        let request = SubscriptionRequest(target, from: try query.unsigned("from"), skipsRows: try query.boolean("skip_rows") ?? false)
-        subscribe(request, call, as: .lines, heartbeat: try Heartbeat(query))
+        var request = SubscriptionRequest(target, from: try query.unsigned("from"), skipsRows: try query.boolean("skip_rows") ?? false)
+        request.renewsID = try query.boolean("renew") ?? false
+        try subscribe(request, call, as: .lines, heartbeat: try Heartbeat(query))
     }
 
     private func subscribe(
         _ request: SubscriptionRequest, _ call: Route.Call, as form: EncodingCache.Form, isEventSource: Bool = false,
         heartbeat: Heartbeat = Heartbeat()
-    ) {
-        let exchange = call.exchange
+    ) throws {
+        let (exchange, marksBatches) = (call.exchange, try call.query.boolean("batches") ?? false)
         guard let slot = call.limit.slot() else {
             return exchange.respond(
                 isEventSource ? .retryEvent("too many subscriptions are starting at once", code: .overloaded) : .overloaded)
         }
         let answer = SubscriptionResponseWriter(
             to: exchange, as: form, batchBytes: limits.rowBytes, slot: slot, isEventSource: isEventSource, heartbeat: heartbeat,
-            inlineCodes: call.request.head.wantsInlineCodes)
+            inlineCodes: call.request.head.wantsInlineCodes, marksBatches: marksBatches)
         exchange.onGone(sql(for: call).subscribe(request, into: answer))
     }
 
@@ -61,9 +62,11 @@ extension APIHandler {
             let change = UInt64(last[1]), change > 0
         {
             request = SubscriptionRequest(.id(id), from: change, otherwise: statement)
+            // Each event carries the id.
+            request.renewsID = true
         }
         let isEventSource = head.value(of: "accept")?.lowercased().contains("text/event-stream") ?? false
-        subscribe(request, call, as: .serverSentEvents, isEventSource: isEventSource)
+        try subscribe(request, call, as: .serverSentEvents, isEventSource: isEventSource)
     }
 
     /// `GET /v1/changes[?after=id][&tables=a,b]`

@@ -55,7 +55,12 @@ final class ChangeFeedWriter: ChangeFeedSink, @unchecked Sendable {
             lines.integer(id)
             lines.raw("}\n")
         case .changes(let events):
-            for event in events where isWanted(event.table.name) { Self.write(event, to: &lines) }
+            // A client can recognise the end of a commit only by a change that it receives.
+            let end = events.last?.id == events.last?.commit ? events.last { isWanted($0.table.name) }?.id : nil
+            for var event in events where isWanted(event.table.name) {
+                event.commit = end ?? event.commit
+                Self.write(event, to: &lines)
+            }
             silentGroups = lines.count > 0 ? 0 : silentGroups + 1
             if silentGroups >= Self.silentGroupsMaximum, let last = events.last {
                 silentGroups = 0

@@ -22,6 +22,7 @@ final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
     private let isEventSource: Bool
     private let heartbeat: Heartbeat
     private let inlineCodes: Bool
+    private let marksBatches: Bool
     private var id: SubscriptionID?
     /// Rows that have not been sent yet.
     private var waiting = JSONWriter()
@@ -30,10 +31,12 @@ final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
     ///   - batchBytes: the approximate size of each chunk of rows.
     ///   - slot: held until the subscription is accepted or refused.
     ///   - isEventSource: the client is a browser's `EventSource`, which would treat a temporary error status as permanent.
+    ///   - marksBatches: `{"batch_end":7}` precedes changes that must be applied together with those up to that id.
     init(
         to exchange: Exchange, as form: EncodingCache.Form, batchBytes: Int, slot: ConcurrencyLimit.Slot, isEventSource: Bool = false,
-        heartbeat: Heartbeat = Heartbeat(), inlineCodes: Bool = false
+        heartbeat: Heartbeat = Heartbeat(), inlineCodes: Bool = false, marksBatches: Bool = false
     ) {
+        self.marksBatches = marksBatches
         self.heartbeat = heartbeat
         self.inlineCodes = inlineCodes
         self.exchange = exchange
@@ -97,7 +100,11 @@ final class SubscriptionResponseWriter: SubscriptionSink, @unchecked Sendable {
                 line.raw("}}")
             }
             return exchange.write(waiting.take(), resume: resume)
-        case .changes(let changes): return exchange.write(changes.encodings.bytes(as: form) { encode(changes) }, resume: resume)
+        case .changes(let changes):
+            let bytes = changes.encodings.bytes(as: form) { encode(changes) }
+            guard marksBatches, changes.first < changes.batchEnd else { return exchange.write(bytes, resume: resume) }
+            line(nil) { $0.plain("{\"batch_end\":\(changes.batchEnd)}") }
+            return exchange.write(waiting.take() + bytes, resume: resume)
         }
     }
 

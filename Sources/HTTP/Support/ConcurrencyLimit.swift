@@ -14,6 +14,9 @@ final class ConcurrencyLimit: Sendable {
         return false
     }
 
+    /// Takes a slot even beyond the limit.
+    func force() { current.add(1, ordering: .relaxed) }
+
     func leave() { current.subtract(1, ordering: .relaxed) }
 
     /// Like `enter`, for a request that can end in several ways. Returns nil if all slots are taken.

@@ -10,6 +10,8 @@ public struct HTTPLimits: Hashable, Sendable {
     public var statusRequests = 4
     /// The maximum number of tables in one `/v1/table_stats` request.
     public var countedTables = 1_000
+    /// The maximum number of open watches.
+    var watches = 4_096
     /// The default time that a query may take to produce a row.
     public var queryTimeout: Duration = .seconds(60)
     /// Bodies up to this size are parsed on the connection's thread. Larger ones would delay other connections and are parsed in a task.

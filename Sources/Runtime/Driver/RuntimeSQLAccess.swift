@@ -41,6 +41,10 @@ struct RuntimeSQLAccess: SQLAccess {
         return { [readers = node.readers] in readers.cancel(query) }
     }
 
+    func makeWatch(changed: @escaping @Sendable () -> Void) -> (any SnapshotWatch)? {
+        PooledWatch(node.readers, QueryWatch(node.subscriptions.feed, changed: changed))
+    }
+
     func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
         node.subscriptions.subscribe(request, by: bearer, into: sink)
     }

@@ -1,3 +1,4 @@
+import PatinaFeeds
 import PatinaIO
 import PatinaProtocol
 import PatinaStore
@@ -23,10 +24,12 @@ final class RunningQuery: @unchecked Sendable {
     let job = JobID.next()
     let statement: Statement
     /// Nil allows reading everything.
-    private let bearer: Bearer?
+    let bearer: Bearer?
     /// The limit for getting a connection, for the first row, and for each further row; nil for no limit.
     let timeout: Duration?
     let sink: any RowSink
+    /// If set, it runs these queries instead of its own statement.
+    private let series: QuerySeries?
     var place = Place.waiting
     /// Why the query was cancelled; nil if it was not.
     var verdict: StoreError?
@@ -47,7 +50,8 @@ final class RunningQuery: @unchecked Sendable {
         case here
     }
 
-    init(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, sink: any RowSink) {
+    init(_ statement: Statement, by bearer: Bearer? = nil, timeout: Duration?, sink: any RowSink, series: QuerySeries? = nil) {
+        self.series = series
         self.statement = statement
         self.bearer = bearer
         self.timeout = timeout
@@ -62,6 +66,10 @@ final class RunningQuery: @unchecked Sendable {
     /// - Parameter resume: passed to the sink.
     func advance(resume: @escaping @Sendable () -> Void) throws(StoreError) -> Bool {
         guard let connection else { preconditionFailure("a running query must have a connection") }
+        if let series {
+            try series.advance(on: connection, resume: resume)
+            return false
+        }
         return try connection.reader.interrupter.watching { () throws(StoreError) in try read(connection, resume) }
     }
 
@@ -125,10 +133,76 @@ final class RunningQuery: @unchecked Sendable {
 
     /// Releases the connection. Called by the thread that owns the query.
     func finish() -> ReaderConnection? {
+        series?.finish()
         cursor?.finish()
         cursor = nil
         defer { connection = nil }
         return connection
+    }
+}
+
+/// The queries of one snapshot. To the pool they are a single query that is suspended in between, so they share its limits and timeouts.
+///
+/// `Sendable` is unchecked because only the thread that owns that query uses `snapshot`.
+final class QuerySeries: RowSink, @unchecked Sendable {
+    private let watch: QueryWatch
+    private let state = Mutex<(query: RunningQuery?, isOver: Bool)>((nil, false))
+    private var snapshot: (end: () -> Void, relations: Relations)?
+
+    init(_ watch: QueryWatch) { self.watch = watch }
+
+    /// Returns the reason if the query cannot run.
+    func add(_ query: RunningQuery) -> StoreError? {
+        state.withLock { state -> StoreError? in
+            if state.isOver { return .busy(message: "the snapshot has ended: end it, and begin again") }
+            if state.query != nil { return .busy(message: "a snapshot runs one query at a time") }
+            state.query = query
+            return nil
+        }
+    }
+
+    func isRunning(_ query: RunningQuery) -> Bool { state.withLock { $0.query === query } }
+
+    /// Continues the current query. Throws only if the snapshot must end.
+    func advance(on connection: ReaderConnection, resume: @escaping @Sendable () -> Void) throws(StoreError) {
+        guard let query = state.withLock({ $0.query }) else { return }
+        if snapshot == nil {
+            snapshot = (try connection.reader.beginSnapshot(), Relations())
+            snapshot?.relations = try connection.reader.relations()
+        }
+        if query.connection == nil, let relations = snapshot?.relations {
+            query.connection = connection
+            watch.note(query.statement.sql, relations, rights: query.bearer?.rights)
+        }
+        var failure: StoreError?
+        do throws(StoreError) {
+            guard try query.advance(resume: resume) else { return }
+        } catch {
+            if error == .interrupted || error.isFatal { throw error }
+            failure = error.ofReader
+        }
+        _ = query.finish()
+        state.withLock { $0.query = nil }
+        query.sink.close(failure)
+    }
+
+    /// Releases everything that uses the connection.
+    func finish() {
+        _ = state.withLock { $0.query }?.finish()
+        snapshot?.end()
+        snapshot = nil
+    }
+
+    func open(columns: [String]) {}
+    func append(_ row: UnsafeBufferPointer<Cell>) -> Bool { false }
+    func flush(resume: @escaping @Sendable () -> Void) -> RowSinkState { .ready }
+
+    func close(_ error: StoreError?) {
+        let query = state.withLock { state in
+            state.isOver = true
+            return state.query.take()
+        }
+        query?.sink.close(error ?? .interrupted)
     }
 }
 

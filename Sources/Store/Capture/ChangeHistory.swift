@@ -3,31 +3,47 @@ import PatinaCore
 /// A durable log of recent changes, written in the commits themselves. Clients of the change stream resume from it after a disconnection or
 /// a restart of the node.
 ///
-/// It starts with the first request, and is dropped after a week without one. Change numbers only grow and are never reused: their upper
-/// half is the database's generation, which increases with every opening.
+/// It starts with the first request, and is dropped after a week without a client. A change number names its history. Its upper half is
+/// the database's generation, which increases with every opening. A rollback, a restore or a wipe repeats generations, so the lower half
+/// starts at a random number: a position from a lost history then lies in a gap of this one.
 struct ChangeHistory {
     /// The number before the oldest change that is kept. Nil while there is no history.
     private(set) var floor: UInt64?
     private var next: UInt64
     private var bytes = 0
-    /// When a client last requested the history, in seconds since 1970.
+    /// When a client last used the history, in seconds since 1970.
     private var used: Int64 = 0
+    /// The random distance between the numbers of two openings.
+    private let gap: UInt64
+    /// How long the history is kept without a client, in seconds.
+    private let timeout: Int64
 
     fileprivate static let floorKey = "feed_floor"
     private static let usedKey = "feed_used"
     private static let generationKey = "feed_generation"
-    /// How long the history is kept without a request, in seconds.
-    private static let timeout: Int64 = 7 * 86_400
 
     static let table = "__patina_feed"
 
-    init(generation: UInt64) { next = generation << 32 + 1 }
+    init(generation: UInt64, random: UInt64, timeout: Int64) {
+        self.timeout = timeout
+        gap = 1 + random >> 33
+        next = generation << 32 + gap
+    }
+
+    /// The precision of `used`, which is not worth a write with every commit.
+    private var renewalInterval: Int64 { timeout / 168 }
 
     /// Reads the history's bounds from the database.
-    mutating func reload(_ connection: Connection) throws(StoreError) {
+    mutating func reload(_ connection: Connection, now: Int64) throws(StoreError) {
         floor = try Bookkeeping.readMeta(connection, Self.floorKey).map { UInt64(bitPattern: $0) }
-        used = try Bookkeeping.readMeta(connection, Self.usedKey) ?? 0
-        bytes = floor == nil ? 0 : Int(try connection.integer("SELECT coalesce(sum(length(changes)), 0) FROM \(Self.table)"))
+        // Clients that were connected until the restart need time to return.
+        used = max(try Bookkeeping.readMeta(connection, Self.usedKey) ?? 0, now - timeout + renewalInterval)
+        bytes = 0
+        guard let floor else { return }
+        bytes = Int(try connection.integer("SELECT coalesce(sum(length(changes)), 0) FROM \(Self.table)"))
+        // A long run may have counted into the next generation.
+        let last = max(floor, UInt64(bitPattern: try connection.integer("SELECT coalesce(max(last), 0) FROM \(Self.table)")))
+        if last >= next { next = last + 1 + gap }
     }
 
     /// Continues the history in a new generation. If a release that did not maintain it has run in between, it has a gap and is dropped.
@@ -43,12 +59,20 @@ struct ChangeHistory {
     /// Drops the history. A backup does so too, because the change numbers belong to the original.
     static func end(_ connection: Connection) throws(StoreError) {
         try connection.execute("DROP TABLE IF EXISTS \(table)")
+        try forgetBounds(connection)
+    }
+
+    private static func forgetBounds(_ connection: Connection) throws(StoreError) {
         try connection.execute("DELETE FROM __patina_meta WHERE key IN ('\(floorKey)', '\(usedKey)', '\(generationKey)')")
     }
 
     /// Starts the history, or extends its life by another week.
-    mutating func keep(_ connection: Connection, generation: UInt64, now: Int64) throws(StoreError) {
+    ///
+    /// - Parameter leavesGap: false only for a mutant.
+    mutating func keep(_ connection: Connection, generation: UInt64, now: Int64, leavesGap: Bool = true) throws(StoreError) {
         if floor == nil {
+            // The last position of an earlier history must not be the start of this one.
+            if leavesGap { next += 1 }
             try connection.execute(
                 "CREATE TABLE IF NOT EXISTS \(Self.table) (first INTEGER PRIMARY KEY, last INTEGER NOT NULL, changes BLOB NOT NULL)")
             try Bookkeeping.writeMeta(connection, Self.generationKey, Int64(generation))
@@ -60,13 +84,15 @@ struct ChangeHistory {
     }
 
     /// True when `keep` should be called again on behalf of connected clients.
-    func isAgeing(_ now: Int64) -> Bool { floor != nil && now - used > 3_600 }
+    func isAgeing(_ now: Int64) -> Bool { floor != nil && now - used > renewalInterval }
 
     /// Adds the changes of the open transaction.
     mutating func append(_ changes: CommittedChanges, limit: Int, now: Int64, _ connection: Connection) throws(StoreError) {
         guard floor != nil, changes.historyCount > 0 else { return }
-        guard now - used < Self.timeout else {
-            try Self.end(connection)
+        guard now - used < timeout else {
+            // The table stays, because an ordinary commit must not change the schema.
+            try connection.execute("DELETE FROM \(Self.table)")
+            try Self.forgetBounds(connection)
             (floor, bytes) = (nil, 0)
             return
         }

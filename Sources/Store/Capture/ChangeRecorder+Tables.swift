@@ -22,6 +22,24 @@ extension ChangeRecorder {
         subscribe(subscribed, revision: revision)
     }
 
+    /// The tables that the open transaction has dropped, given other columns, or created with rows.
+    func reshapedTables(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> [String] {
+        let listing = try SchemaListing(connection)
+        var reshaped: [String] = []
+        for old in changes.tables {
+            guard let shape = try listing.shape(of: old.name), try subscribedTable(shape, catalog).table == old else {
+                reshaped.append(old.name)
+                continue
+            }
+        }
+        let known = BytewiseSet(changes.tables.map(\.name))
+        for name in catalog.tables.map(\.name) where !known.contains(name) && !Table.isInternal(name) {
+            guard try listing.shape(of: name) != nil else { continue }
+            if try connection.prepareUncached("SELECT 1 FROM main.\(quoted(name))").step() { reshaped.append(name) }
+        }
+        return reshaped
+    }
+
     private func subscribedTable(_ shape: TableShape, _ catalog: Catalog) throws(StoreError) -> SubscribedTable {
         let numbering = try HookNumbering(shape)
         let columns = shape.columns.filter { $0.kind == .ordinary }

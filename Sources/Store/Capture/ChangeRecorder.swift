@@ -87,12 +87,13 @@ final class ChangeRecorder {
     }
 
     /// The part of the committing transaction that the history stores.
-    func kept() -> CommittedChanges {
+    func kept(_ catalog: Catalog, _ connection: Connection) throws(StoreError) -> CommittedChanges {
         guard isReshaped || hasForeignChanges else { return silent.isEmpty ? changes : changes.without(silent) }
         // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
-        let touched = BytewiseSet(changes.entries.map { changes.tables[$0.table].name } + changes.incomplete)
-        kept.incomplete = (hasForeignChanges ? BytewiseSet(subscribed.map(\.table.name)) : touched).sorted()
+        var names = hasForeignChanges ? subscribed.map(\.table.name) : changes.entries.map { changes.tables[$0.table].name }
+        if isReshaped { names += try reshapedTables(catalog, connection) }
+        kept.incomplete = BytewiseSet(names + changes.incomplete).sorted()
         return kept
     }
 

@@ -31,7 +31,7 @@ final class Catalog {
     var isSearchDue = false
     var heldLimit = HeldTotals.limit
     /// SQLite's own counter of schema changes, at the time of loading.
-    let schemaVersion: Int64
+    var schemaVersion: Int64
     /// The database has the table of `PauseSwitches`.
     let hasPauses: Bool
     /// The database follows the shared schema.

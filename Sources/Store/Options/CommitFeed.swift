@@ -7,8 +7,14 @@ import Synchronization
 /// result in that snapshot.
 public final class CommitFeed: Sendable {
     fileprivate struct State {
-        /// By name, in ascending order.
+        /// The recorded tables by name, in ascending order: those with subscribers, and those of the watches.
         var tables: [String] = []
+        var subscribed: [String] = []
+        var watches: [TableWatch] = []
+        /// Counts commits and invalidations.
+        var commits = 0
+        /// Whether the change history has a client, and whether it has had one since `takeHistoryUse`.
+        var historyReaders = (now: false, lately: false)
         var isCommitting = false
         var isSignalHeld = false
         var pending: [CommittedChanges] = []
@@ -47,11 +53,17 @@ public final class CommitFeed: Sendable {
     /// `CommittedChanges.incomplete`.
     public func follow(_ tables: [String]) {
         state.withLock { state in
-            let sorted = BytewiseSet(tables).sorted()
-            guard sorted !== state.tables else { return }
-            state.tables = sorted
-            count.add(1, ordering: .sequentiallyConsistent)
+            guard tables !== state.subscribed else { return }
+            state.subscribed = tables
+            updateTables(&state)
         }
+    }
+
+    private func updateTables(_ state: inout State) {
+        let sorted = BytewiseSet(state.subscribed + state.watches.flatMap(\.recordedTables)).sorted()
+        guard sorted !== state.tables else { return }
+        state.tables = sorted
+        count.add(1, ordering: .sequentiallyConsistent)
     }
 
     /// Calls `body` with the changes of all commits since the last call, while no commit is in progress. That is either immediately, or on
@@ -71,8 +83,11 @@ public final class CommitFeed: Sendable {
 
     /// Reports that any row of a table that is not in the database may have changed.
     package func invalidate(_ table: String) {
+        notifyWatches { $0.contains(table) }
         let isNew = state.withLock { state in
-            guard state.tables.containsBytewise(table), state.pending.last?.incomplete.containsBytewise(table) != true else { return false }
+            guard state.subscribed.containsBytewise(table), state.pending.last?.incomplete.containsBytewise(table) != true else {
+                return false
+            }
             var changes = CommittedChanges()
             changes.incomplete = [table]
             state.append(changes, limit: limit)
@@ -90,7 +105,69 @@ public final class CommitFeed: Sendable {
     /// Whether an unconsumed commit has changed the schema.
     package var hasNewSchema: Bool { state.withLock { $0.pending.contains(where: \.changesSchema) } }
 
+    // MARK: Watches
+
+    /// Call this before opening a snapshot. The watch then reports the first later change of a table that is passed to `note`.
+    package func arm(_ watch: TableWatch) {
+        state.withLock { state in
+            if !state.watches.contains(where: { $0 === watch }) { state.watches.append(watch) }
+            watch.arm(commits: state.commits)
+            updateTables(&state)
+        }
+    }
+
+    /// Notes that the snapshot's reader depends on these tables.
+    package func note(_ tables: [String], readBy watch: TableWatch) {
+        let isDue = state.withLock { state in
+            guard watch.add(tables) else { return false }
+            updateTables(&state)
+            // The new tables were not recorded, so any commit since the snapshot may have changed them.
+            return (state.isCommitting || state.commits != watch.commits) && watch.trigger()
+        }
+        if isDue { watch.changed() }
+    }
+
+    /// Stops watching the tables that only earlier snapshots have read.
+    package func narrow(_ watch: TableWatch) {
+        state.withLock { state in
+            watch.narrow()
+            updateTables(&state)
+        }
+    }
+
+    package func remove(_ watch: TableWatch) {
+        state.withLock { state in
+            state.watches.removeAll { $0 === watch }
+            updateTables(&state)
+        }
+    }
+
+    /// - Parameter isAffected: whether a change concerns any of these tables.
+    private func notifyWatches(_ isAffected: (BytewiseSet) -> Bool) {
+        let due = state.withLock { state in
+            state.commits += 1
+            let affected = state.watches.filter { $0.isRecorded && isAffected($0.tables) }
+            let due = affected.filter { $0.take() }
+            if due.count < affected.count { updateTables(&state) }
+            return due
+        }
+        for watch in due { watch.changed() }
+    }
+
+    /// The change history does not expire while it has clients.
+    package func noteHistoryReaders(_ hasReaders: Bool) {
+        state.withLock { $0.historyReaders = (hasReaders, hasReaders || $0.historyReaders.lately) }
+    }
+
     // MARK: The store's side
+
+    /// Whether the change history has had a client since the last call.
+    func takeHistoryUse() -> Bool {
+        state.withLock { state in
+            defer { state.historyReaders.lately = state.historyReaders.now }
+            return state.historyReaders.lately
+        }
+    }
 
     /// Returns the revision that the starting transaction records rows for.
     func beginWriting() -> Int {
@@ -117,6 +194,14 @@ public final class CommitFeed: Sendable {
 
     /// - Parameter changes: nil when the commit failed.
     func didCommit(_ changes: CommittedChanges?) {
+        if let changes {
+            var names: [String]?
+            notifyWatches { tables in
+                let changed = names ?? changes.changedTables
+                names = changed
+                return changes.changesSchema || !tables.isDisjoint(with: changed)
+            }
+        }
         let hasChanges = state.withLock { state in
             state.isCommitting = false
             let hasChanges = changes.map { !$0.isEmpty } ?? false

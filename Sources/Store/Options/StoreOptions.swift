@@ -62,6 +62,10 @@ public struct StoreOptions: Sendable {
     public var feed: CommitFeed?
     /// The size limit of the change stream's history.
     public var historyBytes = 64 << 20
+    /// How long that history is kept without a client.
+    package var historySeconds: Int64 = 7 * 86_400
+    /// A mutant: the history expires although clients read it, and the next one starts at their position.
+    package var ignoresHistoryReaders = false
     /// How long `__patina_writes` keeps its entries, in whole seconds up to a hundred years; nil disables the write log.
     package var writeLog: Duration?
     /// The number of entries beyond which the oldest are deleted early. Each has about 50 bytes and two names.

@@ -26,3 +26,18 @@ package struct QueryTable: Hashable, Sendable {
         return columns.firstIndex { folded($0.name) === name }
     }
 }
+
+/// The tables and views of a database.
+package struct Relations {
+    package enum Kind {
+        /// A table whose changes a `CommitFeed` reports, with its exact name.
+        case reported(String)
+        case view(String)
+        case other
+    }
+
+    /// By case-folded name.
+    package var byName: BytewiseDictionary<Kind> = [:]
+
+    package init() {}
+}

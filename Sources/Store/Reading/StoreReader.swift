@@ -137,6 +137,36 @@ public final class StoreReader {
         return try SchemaPin(connection)
     }
 
+    /// Like `holdSnapshot`, for a connection that other queries use afterwards.
+    ///
+    /// - Returns: a function that ends the snapshot.
+    package func beginSnapshot() throws(StoreError) -> () -> Void {
+        let first = epoch.current
+        var pin: AnyObject? = try holdSnapshot()
+        return { [self] in
+            _ = pin.take()
+            // Statements that were compiled meanwhile belong to the snapshot's schema.
+            if epoch.current != first { knownEpoch = first }
+        }
+    }
+
+    /// The names that a query can read.
+    package func relations() throws(StoreError) -> Relations {
+        let sql = """
+            SELECT name, iif(type = 'view', sql, NULL), name IN (SELECT name FROM __patina_tables) OR name = '__patina_members'
+            FROM sqlite_schema WHERE type IN ('table', 'view')
+            """
+        let statement = try connection.prepareUncached(sql)
+        var relations = Relations()
+        relations.byName[ServiceInstanceSchema.name] = .reported(ServiceInstanceSchema.name)
+        while try statement.step() {
+            let name = statement.text(0)
+            let isReported = statement.integer(2) != 0 && !Table.isInternal(name)
+            relations.byName[folded(name)] = statement.value(1) != .null ? .view(statement.text(1)) : isReported ? .reported(name) : .other
+        }
+        return relations
+    }
+
     private func compile(_ statement: Statement) throws(StoreError) -> PreparedStatement {
         while true {
             do throws(StoreError) { return try connection.userStatement(statement.sql) } catch {

@@ -24,6 +24,7 @@ class Registry:
         self._client = Client(urls, reconnect=FOR_EVER)
         self._events = self._client.subscribe("SELECT service, address, weight FROM instances", restart=True)
         self._rows: dict[int, Instance] = {}
+        self._batch: list[Result | Change] = []
         self._lock = threading.Lock()
         self._take(next(self._events))  # Nobody is to find the cache empty because it has just begun.
         self._thread = threading.Thread(target=self._follow)
@@ -56,14 +57,19 @@ class Registry:
             self._take(event)
 
     def _take(self, event: Result | Change) -> None:
+        self._batch.append(event)
+        if isinstance(event, Change) and event.more:
+            return  # Readers must not see half a transaction.
         with self._lock:
-            match event:
-                case Result():
-                    self._rows = event.typed(Instance)
-                case Change("delete", number):
-                    del self._rows[number]
-                case Change(_, number):
-                    self._rows[number] = event.typed(Instance)
+            for each in self._batch:
+                match each:
+                    case Result():
+                        self._rows = each.typed(Instance)
+                    case Change("delete", number):
+                        del self._rows[number]
+                    case Change(_, number):
+                        self._rows[number] = each.typed(Instance)
+        self._batch.clear()
 
     def _write(self, sql: str, params: Parameters) -> None:
         while True:

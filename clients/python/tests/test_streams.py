@@ -10,6 +10,7 @@ from patina_client.messages import failure
 from patina_client.streams import Changes, Stream, Subscription, Updates
 
 BROKEN = ConnectionFailed("broken")
+RESUMING = "skip_rows=true&renew=true&batches=true"
 HEADERS = {"corro-query-id": "the-id"}
 
 
@@ -29,12 +30,12 @@ def subscription(*, restart: bool = False) -> Subscription:
 @pytest.mark.parametrize("change", [0, 4])
 def test_subscription_goes_on_behind_its_last_change(change: int) -> None:
     stream = subscription()
-    assert (stream.request().method, stream.request().path) == ("POST", "/v1/subscriptions")
+    assert (stream.request().method, stream.request().path) == ("POST", "/v1/subscriptions?batches=true")
     assert tell(stream, *result({1: ["x"]}, change)) == [Result(("a",), {1: ("x",)})]
     stream.pause(BROKEN)
-    assert (stream.request().method, stream.request().path) == ("GET", f"/v1/subscriptions/the-id?from={change}&skip_rows=true")
+    assert (stream.request().method, stream.request().path) == ("GET", f"/v1/subscriptions/the-id?from={change}&{RESUMING}")
     assert tell(stream, {"change": ["update", 1, [[1, 2]], change + 1]}) == [Change("update", 1, (b"\x01\x02",))]
-    assert stream.request().path == f"/v1/subscriptions/the-id?from={change + 1}&skip_rows=true"
+    assert stream.request().path == f"/v1/subscriptions/the-id?from={change + 1}&{RESUMING}"
 
 
 @pytest.mark.parametrize("error", [RequestFailed("unknown", 404), RequestFailed("older changes are deleted", 200), HistoryLost("a gap")])
@@ -48,6 +49,15 @@ def test_forgotten_subscription(error: Any) -> None:
     stream.pause(error)
     assert stream.request().method == "POST"
     assert tell(stream, *result({1: ["x"]}, 0)) == [Result(("a",), {1: ("x",)}, restarted=str(error))]
+
+
+def test_batches_and_new_ids() -> None:
+    stream = subscription()
+    tell(stream, *result({}, 0))
+    first, second, third = ({"change": ["insert", number, ["x"], number]} for number in (1, 2, 3))
+    assert [change.more for change in tell(stream, {"batch_end": 2}, first, second, third)] == [True, False, False]
+    stream.open({"corro-query-id": "next-run"})
+    assert stream.request().path.startswith("/v1/subscriptions/next-run?from=3&")
 
 
 def test_missing_change() -> None:

@@ -10,6 +10,8 @@ export interface Line {
   eoq?: { change_id: number };
   /** An array in a subscription, and an object in the change feed. */
   change?: unknown;
+  /** The following changes of a subscription belong together, up to this one. */
+  batch_end?: number;
   notify?: ["update" | "delete", Cell[]];
   position?: number;
   missing?: { id: number; tables: string[] };

@@ -27,23 +27,34 @@ class Result {
       this.status = status;
       for (const view of [...this.views]) view.tell(status);
     };
-    let rows = new Map<number, Row>();
+    /** The events that wait for the end of the rows, or of their batch. */
+    let held: SubscriptionEvent<Row>[] = [];
     try {
       for await (const events of subscribe({ signal: this.controller.signal, onStatus })) {
+        const edition = this.edition;
         for (const event of events) {
-          if (event.type === "begin") rows = new Map();
-          else if (event.type === "ready") this.rows = rows;
-          else if (event.type === "delete") rows.delete(event.id);
-          else rows.set(event.id, event.row);
+          if (event.type === "begin") held = [];
+          held.push(event);
+          if (event.type === "begin" || event.type === "row" || "more" in event) continue;
+          this.#apply(held);
+          held = [];
         }
-        if (rows !== this.rows) continue;
-        this.edition += 1;
+        if (edition === this.edition) continue;
         for (const view of this.views) view.wake();
       }
     } catch (error) {
       this.end = { error };
       for (const view of this.views) view.wake();
     }
+  }
+
+  #apply(events: SubscriptionEvent<Row>[]): void {
+    for (const event of events) {
+      if (event.type === "begin") this.rows = new Map();
+      else if (event.type === "delete") this.rows.delete(event.id);
+      else if (event.type !== "ready") this.rows.set(event.id, event.row);
+    }
+    this.edition += 1;
   }
 }
 

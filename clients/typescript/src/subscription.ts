@@ -12,8 +12,8 @@ export type SubscriptionEvent<T> =
   | { type: "row"; id: number; row: T }
   /** All initial rows have been sent, and changes follow. */
   | { type: "ready" }
-  /** For a delete, `row` has the old values. */
-  | { type: "insert" | "update" | "delete"; id: number; row: T; change: number };
+  /** For a delete, `row` has the old values. `more` is set while the rows may show a part of a transaction. */
+  | { type: "insert" | "update" | "delete"; id: number; row: T; change: number; more?: true };
 
 /** A change in its wire format. */
 type ChangeCells = [type: "insert" | "update" | "delete", row: number, cells: Cell[], change: number];
@@ -24,6 +24,7 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   #id: string | null = null;
   /** The last change that was delivered. Undefined until all initial rows were. */
   #change?: number;
+  #batchEnd = 0;
   /** Undefined until the result has begun. */
   #shape?: (cells: Cell[]) => T;
   #reason?: string;
@@ -37,10 +38,10 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
 
   next(): Call {
     const path = "v1/subscriptions";
-    if (this.#shape === undefined) return { method: "POST", path, body: { plain: () => this.statement } };
+    if (this.#shape === undefined) return { method: "POST", path, query: { batches: "true" }, body: { plain: () => this.statement } };
     if (this.#change === undefined) throw new LostError("the connection broke before all rows had arrived");
     if (this.#id === null) throw new LostError("a proxy hides the header corro-query-id, which is needed to resume");
-    return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true" } };
+    return { method: "GET", path: `${path}/${this.#id}`, query: { from: this.#change, skip_rows: "true", renew: "true", batches: "true" } };
   }
 
   isLoss(error: RequestError): boolean {
@@ -49,11 +50,13 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
 
   opened(response: Response): undefined {
     this.#id = response.headers.get("corro-query-id");
+    this.#batchEnd = 0;
   }
 
   take(line: Line): SubscriptionEvent<T> | undefined {
     if (line.error !== undefined) throw new LostError(line.error, line.code);
     if (line.change) return this.#takeChange(line.change as ChangeCells);
+    if (line.batch_end !== undefined) this.#batchEnd = line.batch_end;
     if (line.columns) {
       this.#shape = objectShape(line.columns, this.reader);
       return { type: "begin", columns: line.columns, ...(this.#reason !== undefined && { reason: this.#reason }) };
@@ -68,7 +71,8 @@ export class SubscriptionFeed<T> implements Feed<SubscriptionEvent<T>> {
   #takeChange([type, id, cells, change]: ChangeCells): SubscriptionEvent<T> {
     if (change !== this.#change! + 1) throw new LostError(`change ${change} came after change ${this.#change}`);
     this.#change = change;
-    return { type, id, row: this.#shape!(cells), change };
+    const row = this.#shape!(cells);
+    return change < this.#batchEnd ? { type, id, row, change, more: true } : { type, id, row, change };
   }
 
   restart(reason: string): void {

@@ -65,8 +65,21 @@ Deno.test("a subscription goes on behind the last change, however its stream end
     { type: "delete", id: 2, row: { a: "z" }, change: 7 },
   ]);
   ok(error instanceof LostError && error.reason === "unknown");
-  const again = [5, 5, 6, 7].map((id) => `GET base/v1/subscriptions/ID?from=${id}&skip_rows=true&heartbeat=15`);
-  equal(asked, ["POST base/v1/subscriptions?heartbeat=15", ...again]);
+  const again = [5, 5, 6, 7].map((id) => `GET base/v1/subscriptions/ID?from=${id}&skip_rows=true&renew=true&batches=true&heartbeat=15`);
+  equal(asked, ["POST base/v1/subscriptions?batches=true&heartbeat=15", ...again]);
+});
+
+Deno.test("live shows only whole batches, also across a reconnect", async () => {
+  const change = (id: number, text: string) => `{"change":["insert",${id},["${text}"],${id}]}\n`;
+  const { client } = script([
+    { chunks: [rows, '{"batch_end":6}\n' + change(5, "a"), change(6, "b") + '{"batch_end":8}\n' + change(7, "c")] },
+    { chunks: [change(8, "d")], end: "open" },
+  ]);
+  for await (const result of client.live<{ a: string }>("SELECT a FROM t")) {
+    const text = result.map((row) => row.a).join("");
+    ok(["x", "xab", "xabcd"].includes(text), text);
+    if (text === "xabcd") break;
+  }
 });
 
 Deno.test("whatever was missed is told: by an error, or by another beginning", async () => {

@@ -47,6 +47,8 @@ class Change:
     row: Row
     """Its values; of one that is deleted, the last ones."""
     columns: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    more: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    """More changes of the same batch follow. Until the last one, the rows may show a part of a transaction."""
 
     def dict(self) -> builtins.dict[str, Any]:
         """`row`, by the names of its columns."""

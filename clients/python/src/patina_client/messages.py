@@ -130,11 +130,12 @@ def table_stats(tables: Iterable[str], timeout: float | None) -> Request:
 
 
 def subscribe(body: bytes) -> Request:
-    return Request("stream", "POST", "/v1/subscriptions", body)
+    return Request("stream", "POST", "/v1/subscriptions?batches=true", body)
 
 
 def resume(subscription: str, change: int) -> Request:
-    return Request("stream", "GET", f"/v1/subscriptions/{quote(subscription, safe='')}?from={change}&skip_rows=true")
+    path = f"/v1/subscriptions/{quote(subscription, safe='')}"
+    return Request("stream", "GET", f"{path}?from={change}&skip_rows=true&renew=true&batches=true")
 
 
 def updates(table: str) -> Request:

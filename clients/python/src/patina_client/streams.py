@@ -90,6 +90,7 @@ class Subscription(Stream[Result | Change]):
         """None until there is a result to go on from."""
         self._offered_id = ""
         self._last_change = 0
+        self._batch_end = 0
         self._columns: tuple[str, ...] = ()
         self._rows: dict[int, Row] = {}
         """Those that are being received."""
@@ -101,7 +102,9 @@ class Subscription(Stream[Result | Change]):
         return self.first_request() if self._id is None else messages.resume(self._id, self._last_change)
 
     def open(self, headers: Mapping[str, str]) -> Iterable[Result | Change]:
-        self._offered_id = headers.get("corro-query-id", "")
+        self._offered_id, self._batch_end = headers.get("corro-query-id", ""), 0
+        if self._id is not None:
+            self._id = self._offered_id or self._id  # Each run of the agent has its own.
         return super().open(headers)
 
     def take(self, message: dict[str, Any]) -> Iterable[Result | Change]:
@@ -110,7 +113,9 @@ class Subscription(Stream[Result | Change]):
                 if change != self._last_change + 1:
                     raise HistoryLost(f"change {change} of the subscription follows {self._last_change}")
                 self._last_change = change
-                return [Change(kind, number, row(cells), self._columns)]
+                return [Change(kind, number, row(cells), self._columns, more=change < self._batch_end)]
+            case {"batch_end": change}:
+                self._batch_end = change
             case {"row": [number, cells]}:
                 self._rows[number] = row(cells)
             case {"columns": names}:

@@ -17,7 +17,8 @@ import Testing
 
     @Test(
         "agents: the scenario of each mutant of a controller passes without it",
-        arguments: ScenarioMutant.allCases.filter { $0.ofHost != nil && $0 != .filesTrusted })
+        arguments: ScenarioMutant.allCases.filter { $0.ofHost != nil && $0 != .filesTrusted }
+            + [.resultsWatched, .historyReadersIgnored, .streamPositionsTrusted])
     func withoutMutant(mutant: ScenarioMutant) throws {
         let path = ScenarioLibrary.root + "negative/\(mutant.rawValue).toml"
         let scenario = try Scenario.load(path: path, overrides: ["node.mutant=none"])

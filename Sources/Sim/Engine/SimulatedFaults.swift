@@ -58,7 +58,7 @@ extension BackupAction: SimulatedFault {
             let copy = host.disk.map {
                 DiskCopy(
                     files: $0.copy(), schema: simulation.losses.databases[node], identities: host.identityFile.text,
-                    credentials: simulation.trust?.snapshot(of: host))
+                    credentials: simulation.trust?.snapshot(of: host), subscriptionLog: host.logAnchor?.content)
             }
             simulation.backups[mark]?[node] = copy
         }

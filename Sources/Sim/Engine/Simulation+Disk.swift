@@ -186,6 +186,13 @@ extension Simulation {
         losses.databases[host.index] = copy?.schema
         if reservation == .old { (host.identityFile.text, host.rollbacks) = (copy?.identities, host.rollbacks + 1) }
         if reservation == .old, let snapshot = copy?.credentials { trust?.rollBack(host, to: snapshot) }
+        if reservation == .old {
+            host.logAnchor?.close()
+            host.logAnchor = copy?.subscriptionLog.flatMap { try? MemoryAnchor(name: host.logName, content: $0[...]) }
+            // A client that returns late finds that the new history has passed its position.
+            var delays = host.nodeRandom.fork("clients", UInt64(host.writer))
+            for client in host.clients { client.returnsAt = clock.now + .seconds(delays.below(25)) }
+        }
         if reservation == .lost { host.identityFile.text = nil }
         if renewsActor { replaceIdentity(of: host) }
         if agents != nil || renewsActor, reservation != .old {
@@ -293,6 +300,7 @@ struct DiskCopy {
     let schema: SchemaLosses.Database?
     let identities: String?
     let credentials: TrustCluster.Snapshot?
+    let subscriptionLog: [UInt8]?
 }
 
 extension DiskFault.File {

@@ -36,6 +36,8 @@ extension Simulation {
         options.leavesCheckpoints = scenario.hasDisks
         options.home = scenario.hasDisks ? Int64(host.index) : nil
         options.feed = host.clients.isEmpty && !settings.runsServices ? nil : CommitFeed()
+        (options.historySeconds, options.historyBytes) = FollowerChecker.history
+        options.ignoresHistoryReaders = host.settings.machine.mutant == .historyReadersIgnored
         do throws(StoreError) {
             let location = try storeLocation(of: host)
             if !scenario.hasDisks {
@@ -60,7 +62,9 @@ extension Simulation {
             let core = makeHost(at: host, settings, database, store: store, hasAppliedFiles: !isPostponed)
             let queries = try options.feed.map { feed throws(StoreError) in try subscribers.openSubscriptions(at: host, store, feed) }
             if mutant == .formerRowsForgotten { queries?.subscriptions.mutant = .forgetsPreviousRows }
+            queries?.subscriptions.trustsPositions = host.settings.machine.mutant == .streamPositionsTrusted
             host.process = Process(core: core, store: store, queries: queries)
+            followers?.started(host)
             if agents != nil {
                 var salts = host.nodeRandom.fork("salt", UInt64(host.processID))
                 host.process?.agent = AgentProcess(
@@ -139,7 +143,10 @@ extension Simulation {
         host.trust.take()?.end()
         host.process = nil
         process.queries?.abandon()
-        for client in host.clients { client.disconnected() }
+        for client in host.clients {
+            client.disconnected()
+            client.mirror?.number = nil
+        }
         endDisk(of: host)
         process.closeStorage()
         referee.metrics.transactionsRefused += UInt64(host.waiting.count)

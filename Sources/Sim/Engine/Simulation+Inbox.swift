@@ -75,7 +75,8 @@ extension Simulation {
         switch pending {
         case .timer(let host, _, _), .storeFinishes(let host, _, _, _), .schemaWork(let host, _), .transportEvent(let host, _, _),
             .subscriptionTurn(let host, _), .storeMaintains(let host, _), .checkpoint(let host, _), .transactionFinishes(let host, _),
-            .resolvesClone(let host, _, _), .reportsHealth(let host, _), .controllerWork(let host, _, _):
+            .resolvesClone(let host, _, _), .reportsHealth(let host, _), .controllerWork(let host, _, _),
+            .templateRenders(let host, _, _):
             host
         case .enrollment(let step): step.host
         case .datagram(_, let to, _): to

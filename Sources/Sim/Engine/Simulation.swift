@@ -21,6 +21,8 @@ public final class Simulation {
     @exclusivity(unchecked) var wires: WireTranslator
     let injector: MutantInjector
     let subscribers: SubscriberPool
+    /// Nil without an agent's defaults.
+    private(set) var followers: FollowerChecker?
     let oracle: OracleChecker
     let stores: StoreChecker
     /// Nil unless the scenario removes hosts, or checks what dead hosts leave behind.
@@ -113,6 +115,12 @@ public final class Simulation {
         assignStores(root.fork("stores"))
         preload()
         subscribers.add(workloads.subscribers)
+        if let agents {
+            followers = FollowerChecker(agents.findings, timeline: timeline)
+            for client in subscribers.clients {
+                client.mirror = workloads.tables.first { $0.name == client.subscriber.table }.map(SimulatedMirror.init)
+            }
+        }
         if scenario.runsServices { ServiceCluster.install(in: self) }
         trust = TrustCluster(in: self, random: root.fork("keys"))
         scheduleEverything()
@@ -209,14 +217,21 @@ public final class Simulation {
             PauseOperator(simulation: self).resumeTables()
             checkInvariants()
         case .hostResumes(let index): takeFromInbox(of: hosts[index])
-        case .subscriptionTurn(let host, let processID):
-            if subscribers.takeTurn(at: hosts[host], processID: processID) { scheduleTurn(at: hosts[host]) }
-            if let process = hosts[host].process, process.agent?.services != nil { performOutputs(of: process, at: hosts[host]) }
+        case .subscriptionTurn(let host, let processID): takeTurn(at: hosts[host], processID: processID)
+        case .templateRenders(let host, let processID, let index): followers?.render(index, at: hosts[host], processID: processID)
         case .reportsHealth(let host, let processID): reportHealth(at: hosts[host], processID: processID)
         case .controllerWork(let host, let processID, let work): finish(work, at: hosts[host], processID: processID)
         case .enrollment(let step): trust?.handle(step)
         case .sample: sample()
         }
+    }
+
+    private func takeTurn(at host: SimulatedHost, processID: Int) {
+        guard host.processID == processID else { return }
+        do throws(StoreError) { try followers?.connectMirrors(at: host) } catch { noteFailure(of: error, at: host, "the change feed") }
+        if subscribers.takeTurn(at: host, processID: processID) { scheduleTurn(at: host) }
+        followers?.check(host)
+        if let process = host.process, process.agent?.services != nil { performOutputs(of: process, at: host) }
     }
 
     /// Reevaluates the SQL checks and the subscriptions of a host. Call it after anything that may have changed the host's rows.

@@ -113,6 +113,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case liveInstances = "live instances are served"
     case deadInstances = "dead instances are not served"
     case watchers = "watchers miss no change"
+    case mirrors = "the feed has no holes"
+    case templates = "templates end at the current rows"
     case wholeMigrations = "reads show whole migrations"
     case migratedWrites = "migrations keep or report writes"
     case caughtUpMigrations = "migrations wait for catch-up"
@@ -137,6 +139,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .isolation: ("a host that loses all peers at once doubts their failure", "an isolated host took its peers for dead")
         case .handover:
             ("a host that stops without a warning has each of its writes on a peer", "a host stopped silently with unsent writes")
+        case .mirrors: ("a copy that follows the change feed equals its table", "a client of the change feed missed a change")
+        case .templates: ("a template with no rendering due shows the current rows", "a template’s file stayed out of date")
         case .gate: ("only a host that knows the cluster’s schema accepts DDL", "a host accepted DDL before it had synced")
         case .reverts: ("a table whose drop is reverted in time keeps its rows", "a table was purged although its drop had been reverted")
         case .keys: ("a purge of deleted keys removes no put", "a purge removed an acknowledged put")

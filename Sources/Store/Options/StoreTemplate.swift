@@ -74,7 +74,7 @@ public final class MemoryAnchor {
         pages = SharedPages(template)
     }
 
-    private init(name: String, content: ArraySlice<UInt8>?) throws(StoreError) {
+    package init(name: String, content: ArraySlice<UInt8>?) throws(StoreError) {
         SQLiteLibrary.prepare()
         guard let memory = sqlite3_vfs_find("memdb"), let open = memory.pointee.xOpen else {
             throw .sqlite(code: SQLITE_ERROR, message: "this SQLite is built without in-memory databases", sql: nil)
@@ -101,6 +101,14 @@ public final class MemoryAnchor {
     }
 
     deinit { close() }
+
+    /// A copy of the database.
+    package var content: [UInt8] {
+        var size: Int64 = 0
+        guard let file, file.pointee.pMethods.pointee.xFileSize(file, &size) == SQLITE_OK, size > 0 else { return [] }
+        var bytes = [UInt8](repeating: 0, count: Int(size))
+        return file.pointee.pMethods.pointee.xRead(file, &bytes, Int32(size), 0) == SQLITE_OK ? bytes : []
+    }
 
     /// Releases the content, unless a store has it open.
     public func close() {

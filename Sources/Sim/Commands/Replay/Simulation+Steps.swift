@@ -71,6 +71,7 @@ extension Simulation {
         case .poll: "pending checks are evaluated"
         case .invariantCheck: "invariants are checked"
         case .subscriptionTurn(let host, _): "node \(host): subscriptions are updated"
+        case .templateRenders(let host, _, _): "node \(host): a template renders"
         case .reportsHealth(let host, _): "node \(host) reports its health"
         case .controllerWork(let host, _, _): "node \(host): a timer or a job of its controllers"
         case .enrollment(let step): "node \(step.host): a step of a handshake, an enrollment request or a join"

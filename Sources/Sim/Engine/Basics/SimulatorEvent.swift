@@ -53,6 +53,7 @@ package enum SimulatorEvent {
     case hostResumes(Int)
     /// A host updates its subscriptions.
     case subscriptionTurn(host: Int, processID: Int)
+    case templateRenders(host: Int, processID: Int, index: Int)
     /// A node receives its periodic health report.
     case reportsHealth(host: Int, processID: Int)
     indirect case controllerWork(host: Int, processID: Int, ControllerWork)

@@ -11,10 +11,14 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     private(set) var result = ReplayedResult()
     /// The ID with which it resumes.
     private(set) var id: SubscriptionID?
+    /// Nil without an agent's defaults.
+    var mirror: SimulatedMirror?
     var number: Subscriptions.ClientNumber?
     /// The number of active faults that disconnect it, and that slow it down.
     var awayBy = 0
     var slowBy = 0
+    /// It does not connect before this time.
+    var returnsAt = Instant.zero
     /// True while the subscriber applies backpressure, so that it may lack events.
     private(set) var isBehind = false
     private(set) var refusal: SubscriptionRefusal?
@@ -27,7 +31,10 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     /// Resumes after the last change, or starts a new subscription if it has seen none.
     var request: SubscriptionRequest {
         guard let id, result.lastChange > 0 else { return SubscriptionRequest(.query(subscriber.query)) }
-        return SubscriptionRequest(.id(id), from: result.lastChange)
+        var request = SubscriptionRequest(.id(id), from: result.lastChange)
+        // The others behave like Corrosion's clients.
+        request.renewsID = subscriber.node % 2 == 0
+        return request
     }
 
     /// Called when the stream breaks. The next stream resumes from the last change.
@@ -41,7 +48,7 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     func refuse(_ refusal: SubscriptionRefusal) {
         number = nil
         // Like real clients, start over if the subscription is unknown.
-        if case .unknown = refusal, id != nil { id = nil } else { self.refusal = refusal }
+        if refusal.code == .notFound, id != nil { id = nil } else { self.refusal = refusal }
     }
 
     /// Forgets a refusal that a failing disk explains, so that the client tries again.
@@ -69,6 +76,8 @@ final class HostSubscriptions {
     let feed: CommitFeed
     let subscriptions: Subscriptions
     let reader: StoreReader
+    /// One for each client, with an agent's defaults.
+    var templates: [SimulatedTemplate] = []
     /// True if an update is scheduled.
     var isScheduled = false
 

@@ -29,7 +29,7 @@ final class SubscriberPool {
 
     func openSubscriptions(at host: SimulatedHost, _ store: Store, _ feed: CommitFeed) throws(StoreError) -> HostSubscriptions {
         // Like a file, the subscription log survives a crash. It does not survive a power loss, which changes the boot ID.
-        let name = "\(host.storeName)-subscriptions"
+        let name = host.logName
         if host.logAnchor == nil { host.logAnchor = try MemoryAnchor(name: name) }
         return try HostSubscriptions(
             store, feed: feed, log: .memory(name: name), boot: "\(host.powerLosses)",
@@ -86,7 +86,8 @@ final class SubscriberPool {
     }
 
     private func isPresent(_ client: SimulatedSubscriber) -> Bool {
-        client.awayBy == 0 && client.refusal == nil && clock.now >= client.subscriber.from && clock.now < client.subscriber.to
+        client.awayBy == 0 && client.refusal == nil && clock.now >= max(client.subscriber.from, client.returnsAt)
+            && clock.now < client.subscriber.to
     }
 
     private func connectClients(of host: SimulatedHost, _ queries: HostSubscriptions) {
@@ -149,6 +150,8 @@ final class SubscriberPool {
 }
 
 extension SimulatedHost {
+    var logName: String { "\(storeName)-subscriptions" }
+
     /// A new host gets a shared schema from its peers, so its clients wait until it is ready.
     fileprivate var acceptsSubscribers: Bool {
         guard let core = process?.core, core.settings.store.sharedSchema.isEnabled else { return true }

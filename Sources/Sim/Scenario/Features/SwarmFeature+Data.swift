@@ -39,6 +39,13 @@ extension SwarmFeature {
         SwarmFeature(name: "subscriptions", faultKinds: ["client-away", "client-slow"], metrics: ["subscription.count"]) { draw in
             draw.workload("subscribe", ("at", "node:0-1"), ("query", "SELECT id, name FROM items WHERE id < 20"))
             for kind in ["client-away", "client-slow"] { draw.sometimes(kind, ("select", "node:0-1")) }
+            // A row comes and goes within milliseconds.
+            let start = draw.moment()
+            let window = (from: Quantity.print(start), to: Quantity.print(start + .milliseconds(200)))
+            let keys = ("keys", #"{ dist = "uniform", n = 1 }"#)
+            for kind in ["upsert", "delete"] {
+                draw.workload(kind, ("rate", "200/s"), keys, ("at", "node:0"), ("from", window.from), ("to", window.to))
+            }
         },
         SwarmFeature(name: "snapshots", bits: ["snapshots"], metrics: ["copies.installed"]) { draw in
             draw.set("node.sync.copy_above", "1KiB")

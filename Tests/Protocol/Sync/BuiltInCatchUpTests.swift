@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct BuiltInCatchUpTests {
     private static func body(_ tables: String...) -> [UInt8] {
-        [ChangesetCodec.format, UInt8(tables.count)] + tables.flatMap { [UInt8($0.utf8.count)] + Array($0.utf8) + [0] } + [0]
+        ChangesetCodec.encode(Changeset(tables: tables.map { Changeset.Table(name: $0, columns: []) }))
     }
 
     private static func state(upTo head: UInt64) -> SyncFrame.StateFrame {

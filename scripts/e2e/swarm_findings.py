@@ -119,7 +119,7 @@ def test_ephemeral_keys(workspace):
 def test_resume(workspace):
     """A swarm that is killed and resumed has the report of one that ran through."""
     out = workspace.directory / "swarm"
-    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/start-loop-renews-doubt.toml", "--jobs", "2",
+    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/isolation-outlasts-loss.toml", "--jobs", "2",
                "--set", "node.checks.accept_known_faults=true", "--shard", "2/3", "--json", "--out", out]
 
     def report(*options):
@@ -141,4 +141,4 @@ def test_resume(workspace):
     resumed = report("--seeds", saved["count"], "--resume")
     whole = report("--seeds", saved["count"])
     check_equal(resumed, {**whole, "events": whole["events"] + 1}, "the resumed report, which keeps the checkpoint's counts")
-    check_equal([each["name"] for each in whole["known_faults"]], ["start-loop-renews-doubt"], "the known faults")
+    check_equal([each["name"] for each in whole["known_faults"]], ["isolation-outlasts-loss"], "the known faults")

@@ -60,9 +60,11 @@ import Testing
         #expect(failed.at(1, .down) == .failed && failed.at(2, .left) == .gone)
     }
 
-    @Test("standings: a host that has left is gone at once, also if that is learned after its stop")
+    @Test("standings: a host that has left, or stopped long before this node saw that, is gone at once")
     func leaving() {
-        let (early, late, leaves) = (View(), View(), StandingTracker.Evidence(checks: .current(version: 0), leaves: true))
+        let (early, late, leaves) = (
+            View(), View(), StandingTracker.Evidence(checks: .current(version: 0), stoppedAt: .zero - .seconds(15))
+        )
         #expect(early.at(1, nil, leaves) == .trusted && early.at(2, .left) == .gone)
         #expect(late.at(1, .left) == .trusted && late.at(2, nil, leaves) == .gone)
     }
@@ -105,6 +107,9 @@ import Testing
         var named = CheckEvidence.unpublished
         named.failures = [7]
         #expect(view.at(1, nil, .init(checks: named)) == .trusted && view.at(900) == .trusted)
+        // There are too many to name.
+        view.at(900, nil, .init(checks: .unpublished))
+        #expect(view.hosts[Self.peer]?.failures == [7])
         view.at(901, nil, .incomplete)
         #expect(view.hosts[Self.peer]?.failures == [7] && view.tracker.failingMembers == [Self.peer])
         #expect(view.at(902, nil, .sound) == .trusted && view.hosts[Self.peer]?.failures == [] && view.tracker.failingMembers == [])
@@ -114,7 +119,7 @@ import Testing
     func unnamedFailures() {
         let (view, restarted) = (View(), View(failing: [Self.peer]))
         #expect(view.at(1, nil, .init(checks: .unpublished)) == .lastKnown && view.at(2, nil, .incomplete) == .lastKnown)
-        #expect(view.at(3, nil, .sound) == .trusted)
+        #expect(view.at(300) == .lastKnown && view.at(301) == .failed && view.at(302, nil, .sound) == .trusted)
         #expect(restarted.at(1, .alive) == .lastKnown && restarted.at(2, nil, .sound) == .trusted)
     }
 

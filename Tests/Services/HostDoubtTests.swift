@@ -1,4 +1,4 @@
-// Goal: while the node may be wrong about their hosts, instances have one health for all queries, and no answer is wrongly empty.
+// Goal: a query that finds no healthy instance gets the last known ones, or an error, while the node may be wrong about their hosts.
 
 import PatinaHost
 import PatinaProtocol
@@ -28,17 +28,13 @@ import Testing
             .filter { $0.checks.allSatisfy { $0.health <= worst } }.map(\.node.name)
     }
 
-    @Test("doubts: an instance keeps its last known health unless one that is as healthy has all its tags")
+    @Test("doubts: only instances that were healthy come back, and only for a query that has no other")
     func lastKnown() {
         let lost = [instance("a", .lastKnown, tag: "primary"), instance("b", .lastKnown, status: "critical"), instance("c")]
         #expect(healthy(lost) == ["a"])
         #expect(ServiceView(name: "web", instances: lost).instances.map(\.health) == [.passing, .critical, .critical])
-        let (replica, primary) = (instance("d", isUp: true, tag: "replica"), instance("e", isUp: true, tag: "primary"))
-        #expect(healthy(lost + [replica]) == ["a", "d"] && healthy(lost + [replica], tag: "primary") == ["a"])
-        #expect(healthy(lost + [primary]) == ["e"] && healthy(lost + [primary], tag: "primary") == ["e"])
-        #expect(healthy(lost + [instance("f", isUp: true, status: "warning", tag: "primary")], upTo: .passing) == ["a"])
-        // A query that selects by host would be empty.
-        #expect(ServiceView(name: "web", instances: lost + [primary]).instances { $0.node.name == "a" } == nil)
+        let all = lost + [instance("d", isUp: true, status: "warning")]
+        #expect(healthy(all) == ["d"] && healthy(all, tag: "primary") == ["a"] && healthy(all, upTo: .passing) == ["a"])
     }
 
     @Test("doubts: expired health is an error, unless the answer does not depend on it")

@@ -104,7 +104,7 @@ import Testing
         #expect(try run(nearest) == ("z1", "zrh 2"))
     }
 
-    @Test("prepared queries and rows: an isolated node serves the last known instances that have no stand-in, and then fails")
+    @Test("prepared queries and rows: an isolated node serves the last known instances of each selection, and then fails")
     func isolation() throws {
         add("web", on: "a1")
         add("web", on: "m1", "z1", tags: #"["blue"]"#)
@@ -121,7 +121,7 @@ import Testing
                 members[node.name]?.standing = isExpired ? .unknown : .lastKnown
             }
             catalogue.update { $0.setMembers(members) }
-            #expect(try run(#""Tags": null"#).nodes == (isExpired ? "a1" : "a1 m1"))
+            #expect(try run(#""Tags": null"#).nodes == "a1")
             #expect(try run(blue).nodes == (isExpired ? "unknown" : "z1"))
             let healthy = (try? source.rows(of: "web", tag: "Blue", mayWait: false))?.filter { $0[8] == .integer(1) }
             #expect(healthy?.map { $0[0].name } == (isExpired ? nil : ["m1"]))

@@ -94,10 +94,18 @@ import Testing
         fill(.trusted, failures: [CheckEvidence.tag(ofCheck: "db", status: "warning")])
         #expect(result("a", "db")?.status == .warning)
         fill(.lastKnown, .down)
-        #expect(result("a", "db")?.status == .passing && result("a", "web") == nil)
+        #expect(result("a", "db")?.status == .passing)
+        fill(.unknown, .down)
+        #expect(result("a", "db") == nil)
         fill(.failed, .down)
         catalogue.update { $0.setRecord("a", .init(address: "", meta: [MetaEntry("rack", "r1")])) }
         #expect(result("a", "db") == CheckResult(.critical, "the host a is down"))
+        // The member is forgotten.
+        catalogue.update { state in
+            state.setClaim("a", true)
+            state.setMembers([:])
+        }
+        #expect(result("a", "") == CheckResult(.critical, "the host a is down"))
     }
 
     @Test("indexes: the list of services changes with a host's metadata, by which it can be selected")

@@ -172,6 +172,19 @@ def test_outages(workspace: Workspace) -> None:
     host.expect({9005: True}, "without containers.socket")
 
 
+def test_unwatched_container(workspace: Workspace) -> None:
+    """Without the engine and without a probe, a container gives way to another host's instance."""
+    host = DockerHost(workspace)
+    other = CatalogAgent(workspace, "other", [host]).start()
+    host.docker.run("plain", 9001, WEB)
+    other.cli("service", "register", "web", "--port", 9002)
+    host.expect({9001: True, 9002: True}, "after the start")
+    host.docker.failures["/"] = (500, b"Stuck")
+    host.expect({9001: False, 9002: True}, "without the engine")
+    host.docker.failures = {}
+    host.expect({9001: True, 9002: True}, "after its recovery")
+
+
 def test_engine_away(workspace: Workspace) -> None:
     """Without the engine, a container follows its probe or keeps its state, unless the agent was down for long too."""
     host, listener = DockerHost(workspace), Listener("127.0.0.1")

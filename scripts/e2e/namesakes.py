@@ -29,6 +29,8 @@ def test_survivor(workspace: Workspace) -> None:
     wait_until(lambda: is_reported(new) and is_reported(old), PATIENCE, "both hosts report the problem")
     register(old, "web", 3, "critical")
     wait_until(lambda: (served("web"), served("db")) == ([], [2]), PATIENCE, "the old host's rows arrive")
+    check_equal(Client(old.consul_port).request("PUT", "/v1/agent/maintenance?enable=true").status, 200, "the old host's drain")
+    wait_until(lambda: served("db") == [], PATIENCE, "the drain arrives")
     old.kill()
     wait_until(lambda: (served("web"), served("db")) == ([1], []), PATIENCE, "the survivor repairs the rows")
     wait_until(lambda: not is_reported(new), PATIENCE, "the problem ends")

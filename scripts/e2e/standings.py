@@ -323,6 +323,19 @@ def test_leave(workspace: Workspace) -> None:
     wait_for(observer, "web", ["command"])
 
 
+def test_stop_while_observer_is_away(workspace: Workspace) -> None:
+    """The restart time counts from the stop, and not from when a host learns of it."""
+    agents = witness, observer, host = hosts(workspace, witness="restart_secs = 10", observer="restart_secs = 10", host="")
+    start(workspace, agents)
+    register(host, {"Name": "web"})
+    wait_for(observer, "web", ["host"])
+    observer.terminate()
+    host.terminate()
+    wait_for(witness, "web", [])
+    wait_for_state(observer.start(), host, "left")
+    wait_until(lambda: from_api(observer, "web") == [], 7, "the instance drops out")
+
+
 def test_start_loop(workspace: Workspace) -> None:
     """An agent that keeps failing to start does not keep its instances served."""
     agents = observer, host = hosts(workspace, observer="restart_secs = 5", host="")

@@ -20,7 +20,7 @@ extension Settings {
         Setting(
             "gossip.restart_secs", ours: true, "15",
             "seconds for which this node serves the instances of a [stopped agent](../guides/availability.md#stopped-agents), 0 to 86400. "
-                + "With 0, its own drop out everywhere when it stops"
+                + "0 means the default, but its own drop out everywhere when it stops"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.duration(key, in: 0...86_400) { new.availability.restartTime = .seconds(seconds) }
         },

@@ -106,7 +106,7 @@ struct ConsulReader: Sendable {
             let nodes = catalogue.nodes().filter { isWanted?($0) ?? true }
             return .array(try passed(sorted(nodes, by: request, { $0 }).map(documents.node)))
         case .service(let name):
-            let all = (catalogue.service(name)?.instances ?? []).filter(Self.instanceFilter(request))
+            let all = (catalogue.service(name)?.registered ?? []).filter(Self.instanceFilter(request))
             if all.contains(where: \.lacksHost) { throw .noLeader }
             return .array(try passed(sorted(all, by: request) { $0.node }.map(documents.catalogueEntry)))
         case .node(let name):

@@ -1,58 +1,37 @@
 import PatinaCore
 import PatinaHost
 
-/// The health of instances while this node cannot tell whether their hosts are alive. It is decided once for each service, so that every
-/// kind of query sees the same.
+/// Keeps "not known here" apart from "no healthy instance" while this node is out of contact with the instances' hosts. Clients keep their
+/// list after an error, but drop it after an empty answer.
 extension ServiceView {
-    /// Gives each instance of a `lastKnown` host its last known health, unless a trusted instance can stand in for it. That one must be as
-    /// healthy and have all its tags and metadata, so that a client which selects by those loses nothing.
-    static func served(_ instances: [Instance]) -> [Instance] {
-        var (standIns, kinds) = ([Instance](), Set<Instance.Kind>())
-        for instance in instances where instance.health <= .warning && !instance.lacksHost && kinds.insert(instance.kind).inserted {
-            standIns.append(instance)
-        }
-        return instances.map { instance in
-            guard instance.node.member?.standing == .lastKnown, case let last = instance.lastKnown else { return instance }
-            return standIns.contains { $0.canStandIn(for: last) } ? instance : last
-        }
-    }
-
-    /// The instances that match a query. Returns nil if none is healthy but some may be, because clients keep their list after an error and
-    /// drop it after an empty answer.
+    /// The instances that match a query. If none of them is healthy, those of `lastKnown` hosts have their last known health. Returns nil if
+    /// there is still none, but some may be.
     ///
     /// - Parameter worst: the worst health that the client accepts.
     package func instances<Failure>(upTo worst: ServiceHealth = .warning, where isWanted: (Instance) throws(Failure) -> Bool)
         throws(Failure) -> [Instance]?
     {
         var wanted: [Instance] = []
-        for instance in instances where try isWanted(instance) { wanted.append(instance) }
-        guard hasDoubts else { return wanted }
-        let placed = wanted.filter { !$0.lacksHost }
-        return placed.contains { $0.health <= worst } || !wanted.contains { $0.mayBeHealthy(upTo: worst) } ? placed : nil
+        for instance in registered where try isWanted(instance) { wanted.append(instance) }
+        return hasDoubts ? Self.served(wanted, upTo: worst) : wanted
+    }
+
+    static func served(_ instances: [Instance], upTo worst: ServiceHealth) -> [Instance]? {
+        var served = instances.filter { !$0.lacksHost }
+        if served.contains(where: { $0.health <= worst }) { return served }
+        served = served.map { $0.node.member?.standing == .lastKnown ? $0.lastKnown : $0 }
+        return served.contains { $0.health <= worst } || !instances.contains { $0.mayBeHealthy(upTo: worst) } ? served : nil
     }
 }
 
 extension ServiceView.Instance {
-    fileprivate struct Kind: Hashable {
-        var health: ServiceHealth
-        var tags: [String]
-        var meta: [MetaEntry]
-    }
-
-    fileprivate var kind: Kind { Kind(health: health, tags: service.tags, meta: service.meta) }
-
-    fileprivate func canStandIn(for other: Self) -> Bool {
-        health <= other.health && other.service.tags.allSatisfy(service.tags.containsBytewise)
-            && other.service.meta.allSatisfy(service.meta.contains)
-    }
-
     /// The instance needs its host's address or agent, and the node has not learned its members yet.
     package var lacksHost: Bool { node.awaitsAgent || node.isAwaited && address == .unknown }
 
     /// Whether it is healthy, or only a doubt about its host keeps it from being so.
     func mayBeHealthy(upTo worst: ServiceHealth) -> Bool { (node.member?.standing.isInDoubt == true ? lastKnown : self).health <= worst }
 
-    fileprivate var lastKnown: Self { Self(service, on: node, checks.map(\.lastKnown)) }
+    var lastKnown: Self { Self(service, on: node, checks.map(\.lastKnown)) }
 }
 
 extension HealthCheck {

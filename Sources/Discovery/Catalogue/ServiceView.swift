@@ -28,14 +28,14 @@ public final class ServiceView: Sendable {
     public let name: String
     /// Sorted by host, then by ID. If their hosts are in doubt, they can have their last known health.
     public let instances: [Instance]
-    /// The same without any last known health, from which the next view is built.
-    let registered: [Instance]
+    /// The same without any last known health.
+    package let registered: [Instance]
     let hasDoubts: Bool
 
     init(name: String, instances: [Instance]) {
         self.name = name
         registered = instances
         hasDoubts = instances.contains { $0.lacksHost || $0.node.member?.standing.isInDoubt == true }
-        self.instances = hasDoubts ? Self.served(instances) : instances
+        self.instances = hasDoubts ? Self.served(instances, upTo: .warning) ?? instances : instances
     }
 }

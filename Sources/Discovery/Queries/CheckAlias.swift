@@ -27,25 +27,18 @@ package struct CheckAlias: Hashable, Sendable {
         let name = state.hostName(host) ?? host
         guard isLocal || state.hosts[name]?.isNode == true else { return CheckResult(.critical, "no host has the name \(host)") }
         // This host is running, whether or not it has verified its checks, of which the alias is one.
-        let standing = isLocal ? .trusted : state.hosts[name]?.member?.standing ?? .trusted
-        guard standing != .failed else { return CheckResult(.critical, "the host \(host) is down") }
+        let standing = isLocal ? .trusted : state.hosts[name]?.member?.standing ?? (state.claims.contains(name) ? .failed : .trusted)
+        guard standing != .failed, standing != .gone else { return CheckResult(.critical, "the host \(host) is down") }
         var checks = state.checks(on: name, of: "")
-        var isInDoubt = standing == .unknown
         if !service.isEmpty {
             guard let instance = state.instance(.init(node: name, id: service)) else {
                 return CheckResult(.critical, "the host \(host) has no service with the id \(service)")
             }
             checks = state.checks(of: instance)
-            if standing == .lastKnown {
-                let served = state.view(of: instance.name.lowercased())?.instances.first {
-                    $0.node.name === name && $0.service.id === service
-                }
-                isInDoubt = served.map { $0.health > .warning } ?? true
-            }
         }
         checks.removeAll { $0.id == HealthCheck.presenceID || isLocal && $0.id === id }
         let worst = checks.max { $0.health < $1.health }
-        if isInDoubt, worst?.health ?? .passing <= .warning { return nil }
+        if standing == .unknown, worst?.health ?? .passing <= .warning { return nil }
         guard let worst else { return CheckResult(.passing, "No checks found.") }
         guard worst.health != .passing else { return CheckResult(.passing, "All checks passing.") }
         // Maintenance is a state of the target, not a valid check status.

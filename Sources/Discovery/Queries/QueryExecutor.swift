@@ -28,12 +28,16 @@ package struct QueryExecutor: Sendable {
     ///   - near: overrides the query's own `Near`.
     ///   - client: the client's address, for `_ip`.
     package func execute(_ query: PreparedQuery, near: String? = nil, client: Address?, _ random: inout Random) -> Outcome? {
-        let matching = (catalogue.service(query.service)?.instances ?? []).filter(query.matches).map(query.withoutIgnoredChecks)
+        let matching = (catalogue.service(query.service)?.registered ?? []).filter(query.matches).map(query.withoutIgnoredChecks)
         let worst: ServiceHealth = query.onlyPassing ? .passing : .warning
         var outcome = select(query, among: matching.filter { !$0.lacksHost && $0.health <= worst })
+        if outcome.instances.isEmpty {
+            let lastKnown = matching.filter { $0.node.member?.standing == .lastKnown }.map(\.lastKnown)
+            outcome = select(query, among: lastKnown.filter { $0.health <= worst })
+        }
         // The region of a host is unknown until the node has learned its members.
         let isUnknown = matching.contains {
-            $0.mayBeHealthy(upTo: worst) && ($0.node.isAwaited || $0.node.awaitsAgent || $0.health > worst)
+            $0.mayBeHealthy(upTo: worst) && ($0.node.isAwaited || $0.node.awaitsAgent || $0.node.member?.standing == .unknown)
         }
         if outcome.instances.isEmpty, isUnknown { return nil }
         if outcome.instances.isEmpty, !catalogue.availability.mayAnswerEmpty { return nil }

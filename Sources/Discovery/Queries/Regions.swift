@@ -13,5 +13,5 @@ extension ServiceNode {
 
 extension ServiceView {
     /// The region of some instance is unknown, because the node has not learned its members yet.
-    package var lacksRegions: Bool { instances.contains { $0.node.isAwaited && $0.node.region == nil } }
+    package var lacksRegions: Bool { registered.contains { $0.node.isAwaited && $0.node.region == nil } }
 }

@@ -15,6 +15,8 @@ struct RegisteredCheck {
     var streak = CheckStreak()
     /// When the check was last registered or received a TTL update.
     var heardAt: Instant
+    /// When the container that it mirrors was last read.
+    var readAt: Instant
     /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
     /// The TTL does not expire before this time. See `CheckTimes.grace`.
@@ -23,7 +25,7 @@ struct RegisteredCheck {
     var isRestored = false
 
     init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind, now: Instant) {
-        heardAt = now
+        (heardAt, readAt) = (now, now)
         self.definition = definition
         self.kind = kind
     }

@@ -67,8 +67,11 @@ extension ServiceRegistry {
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
         if let service = checks[id]?.definition.serviceID, services[service]?.container != nil, id == Self.containerCheck(of: service) {
-            // A container that cannot be read keeps its state, so its TTL only limits how long that outlives the agent.
+            // A container that cannot be read keeps its state, so its TTL otherwise only limits how long that outlives the agent.
             checks[id]?.heardAt = backend.now
+            if await isDispensable(service, check: id, after: timeout) {
+                try? await take(CheckResult(.critical, "The container cannot be read, and has no check of its own"), of: id)
+            }
             return CheckTimes.period
         }
         let heardAt = checks[id]?.heardAt
@@ -77,6 +80,16 @@ extension ServiceRegistry {
         try? await take(Self.expiredResult, of: id)
         // An update may have come while the expiry was being written, and may have expired too.
         return checks[id]?.heardAt == heardAt ? timeout : .zero
+    }
+
+    /// Whether nothing has shown for this long that a container runs, and another host has a healthy instance of its service.
+    private func isDispensable(_ service: String, check id: String, after timeout: Duration) async -> Bool {
+        var isUnwatched: Bool {
+            checkIDs[service]?.count == 1 && checks[id].map { $0.result.status < .critical && backend.now - $0.readAt >= timeout } == true
+        }
+        guard isUnwatched, let name = services[service]?.name else { return false }
+        let query = "SELECT 1 FROM __patina_services WHERE name = ? AND healthy AND node != ? LIMIT 1"
+        return (try? await select(query, [.text(name), .text(rows.host)]))?.isEmpty == false && isUnwatched
     }
 
     func found(_ result: CheckResult, of id: String) async {

@@ -44,6 +44,17 @@ extension ServiceRegistry {
         }
     }
 
+    /// Ends the modes that a namesake has turned on, as it does before it retires.
+    func endForeignMaintenance() async {
+        for id in [""] + services.keys.sorted() where knowsAll {
+            await enter(id)
+            defer { leave(id) }
+            let check = Self.maintenance(of: id.isEmpty ? nil : id)
+            let row = try? await select("SELECT 1 FROM consul_checks WHERE node = ? AND id = ?", [.text(rows.host), .text(check)])
+            if maintenanceReasons[id] == nil, row?.isEmpty == false { try? await write([rows.deletion(ofCheck: check)]) }
+        }
+    }
+
     /// Call before a service is registered again, and without its lock. If its rows were deleted, it would otherwise return undrained.
     func restoreIfDrained(_ id: String) async {
         guard services[id] != nil, maintenanceReasons[id] != nil || maintenanceReasons[""] != nil else { return }

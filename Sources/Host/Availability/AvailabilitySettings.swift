@@ -11,7 +11,7 @@ package struct AvailabilitySettings: Hashable, Sendable {
     package var lastKnownTime = Duration.seconds(300)
     /// How long it then returns errors, before it accepts the loss.
     package var errorTime = Duration.seconds(300)
-    /// How long the instances of a stopped agent stay healthy. With zero, this host's own drop out on all hosts when it stops.
+    /// How long the instances of a stopped agent stay healthy. Zero means the default, and that this host leaves whenever it stops.
     package var restartTime = Duration.seconds(15)
     /// The longest time for which a starting node delays writes while it catches up.
     package var writeDelay = Duration.seconds(20)

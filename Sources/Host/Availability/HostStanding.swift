@@ -5,7 +5,7 @@ package enum HostStanding: Hashable, Sendable {
     /// Its instances have the health of their checks.
     case trusted
     /// This node is out of contact with it, and may be the one that is cut off. Or it has failed checks that it cannot name. Its instances
-    /// have their last known health, unless a trusted one can stand in for them.
+    /// have their last known health, for a query that would otherwise find no healthy one.
     case lastKnown
     /// This node has been isolated for too long, or the member is this node and has not run its checks yet. An answer that depends on its
     /// instances is an error.

@@ -19,7 +19,8 @@ struct StandingTracker {
         var checks: CheckEvidence?
         /// The version that it names has arrived, and so have those from its absence.
         var hasArrived = true
-        var leaves = false
+        /// See `Node.stopTime`.
+        var stoppedAt: Instant?
     }
 
     /// The state of this node, as far as the standings depend on it.
@@ -45,13 +46,15 @@ struct StandingTracker {
     private struct Entry {
         var host: ServiceHost
         var wait: Wait?
-        /// It has failed checks that it does not name, or had some when the previous run ended.
-        var hidesFailures = false
+        /// Since when it has had failed checks that it does not name, or that only the previous run knew.
+        var hidesFailuresSince: Instant?
         var isEphemeral = false
         /// The protocol has forgotten it, but it may only be cut off.
         var isForgotten = false
         /// Only the previous run knew it.
         var isUnheard = false
+
+        var hasFailures: Bool { hidesFailuresSince != nil || !host.failures.isEmpty }
     }
 
     private let own: ActorID
@@ -76,14 +79,17 @@ struct StandingTracker {
         for (row, since) in rows where row.record.actor != own {
             var entry = Entry(host: ServiceHost(record: row.record, state: row.state, since: since, standing: .trusted))
             Self.describe(&entry, by: row)
-            (entry.isUnheard, entry.hidesFailures) = (row.state == .suspect, failing.contains(row.record.actor))
+            (entry.isUnheard, entry.hidesFailuresSince) = (row.state == .suspect, failing.contains(row.record.actor) ? now : nil)
             if !row.state.isPresent {
-                entry.wait = Wait(standing: .trusted, until: row.state == .left ? since + settings.restartTime : since)
+                entry.wait = Wait(standing: .trusted, until: row.state == .left ? since + restartTime : since)
             }
             entries[row.record.actor] = entry
             changes[row.record.actor] = entry.host
         }
     }
+
+    /// Zero concerns only this host's own stop.
+    private var restartTime: Duration { settings.restartTime == .zero ? AvailabilitySettings().restartTime : settings.restartTime }
 
     // MARK: Inputs
 
@@ -143,7 +149,7 @@ struct StandingTracker {
 
     /// The members whose rows may show dead instances as passing. A restart of this node must not make it trust them again.
     var failingMembers: [ActorID] {
-        waiting.sorted().filter { entries[$0].map { $0.hidesFailures || !$0.host.failures.isEmpty } == true }
+        waiting.sorted().filter { entries[$0]?.hasFailures == true }
     }
 
     mutating func takeChanges() -> ServiceHostChanges {
@@ -155,7 +161,7 @@ struct StandingTracker {
 
     private func beginWait(of entry: inout Entry, now: Instant) {
         let standing = entry.host.standing.isServed ? HostStanding.trusted : .failed
-        if entry.wait == nil || mutant == .restartRenewed { entry.wait = Wait(standing: standing, until: now + settings.restartTime) }
+        if entry.wait == nil || mutant == .restartRenewed { entry.wait = Wait(standing: standing, until: now + restartTime) }
         entry.wait?.gapDeadline = nil
     }
 
@@ -172,19 +178,23 @@ struct StandingTracker {
             entry.host.standing = standing(of: entry, now: now)
         }
         let isStopped = entry.host.state == .left && entry.wait.map { now < $0.until } == true
-        let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hidesFailures || !entry.host.failures.isEmpty
+        let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hasFailures
         if isStopped || entry.host.state.isPresent && isUnsettled { waiting.insert(actor) } else { waiting.remove(actor) }
         entries[actor] = entry
         if entry.host != old { changes[actor] = entry.host }
     }
 
     private func weigh(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
-        if entry.host.state == .left, evidence.leaves { entry.wait = Wait(standing: .failed, until: now) }
+        if entry.host.state == .left, let until = entry.wait?.until, let stoppedAt = evidence.stoppedAt {
+            entry.wait?.until = min(until, stoppedAt + restartTime)
+        }
         guard entry.host.state.isPresent, let checks = evidence.checks else { return }
         guard checks.state != .verifying else { return facts.isWatching ? beginWait(of: &entry, now: now) : () }
-        // A failure is withdrawn only when its row has arrived.
-        entry.host.failures = Set(checks.failures).union(evidence.hasArrived ? [] : entry.host.failures)
-        entry.hidesFailures = !checks.isCurrent && checks.failures.isEmpty || entry.hidesFailures && !evidence.hasArrived
+        // A failure is withdrawn only when its row has arrived, and not by a report that names none.
+        let isUnnamed = !checks.isCurrent && checks.failures.isEmpty
+        if evidence.hasArrived, !isUnnamed { (entry.host.failures, entry.hidesFailuresSince) = ([], nil) }
+        entry.host.failures.formUnion(checks.failures)
+        if isUnnamed { entry.hidesFailuresSince = entry.hidesFailuresSince ?? now }
         guard let wait = entry.wait else { return }
         // The rows of a member that has not dropped out are no older than those of any other.
         let deadline = wait.standing == .trusted && now < wait.until ? now : wait.gapDeadline ?? now + Self.gapTime
@@ -199,7 +209,8 @@ struct StandingTracker {
         }
         let standing = entry.wait.map { now < $0.until ? $0.standing : .failed } ?? .trusted
         if entry.host.state == .left, !standing.isServed { return .gone }
-        let isInDoubt = entry.hidesFailures || facts.isSilent || entry.isUnheard && now - startedAt >= Self.patience
+        if let since = entry.hidesFailuresSince, now - since >= settings.lastKnownTime { return .failed }
+        let isInDoubt = entry.hidesFailuresSince != nil || facts.isSilent || entry.isUnheard && now - startedAt >= Self.patience
         return standing == .trusted && isInDoubt ? .lastKnown : standing
     }
 

@@ -121,7 +121,7 @@ final class StandingController: Controller {
 
     private func evidence(of record: MemberRecord, _ context: any ControllerContext) -> StandingTracker.Evidence {
         let (node, actor, mutant) = (context.node, record.actor, context.settings.mutant)
-        var evidence = StandingTracker.Evidence(leaves: node.leavesForGood(record))
+        var evidence = StandingTracker.Evidence(stoppedAt: node.stopTime(of: record))
         guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return evidence }
         guard attributes.features.contains(.checkEvidence), mutant != .evidenceIgnored else { return .init(checks: .current(version: 0)) }
         evidence.checks = node.health(of: actor)?.health.checks

@@ -42,6 +42,8 @@ struct HealthGossip: Sendable {
         /// The incarnation in which the member went absent. Evidence from until then may have been overtaken, and is void unless the member
         /// itself confirms it.
         var missedIn: UInt64?
+        /// When the member left according to the peer that sent the report, which may have seen that long before this node.
+        var leftAt: Instant?
 
         mutating func takeEvidence() {
             checks = report.health.checks.flatMap { new in missedIn.map { new.incarnation > $0 } ?? true ? new : nil }
@@ -208,6 +210,7 @@ struct HealthGossip: Sendable {
         var entry = Entry(stamp: item.stamp, report: item.report, publishedAt: now - item.age, standing: standing, informant: informant)
         // The report may be from the time of the absence: other members pass such reports on, and a connection delivers them late.
         if known?.generation == item.stamp.generation { entry.missedIn = entries[item.actor]?.missedIn }
+        if item.state == .left { entry.leftAt = now - item.goneFor }
         entry.takeEvidence()
         keep(entry, of: item.actor)
         return true
@@ -281,7 +284,9 @@ struct HealthGossip: Sendable {
 
     func item(_ entry: Entry, of member: ActorID, now: Instant) -> HealthUpdate {
         var item = HealthUpdate(actor: member, stamp: entry.stamp, age: now - entry.publishedAt, report: entry.report)
-        if case .gone(let state, let since) = entry.standing { (item.state, item.goneFor) = (state, now - since) }
+        if case .gone(let state, let since) = entry.standing {
+            (item.state, item.goneFor) = (state, now - min(since, entry.leftAt ?? since))
+        }
         return item
     }
 

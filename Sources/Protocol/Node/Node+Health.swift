@@ -41,10 +41,11 @@ extension Node {
     /// Injects a mutant of the simulator.
     package mutating func ignoreRelayedEvidence() { healthGossip?.ignoresRelayedEvidence = true }
 
-    /// Whether the member has said that its stop is not a restart. Unlike its other evidence, this holds while it is absent.
-    package func leavesForGood(_ member: MemberRecord) -> Bool {
-        healthGossip?.entries[member.actor].map { $0.stamp.generation >= member.generation && $0.report.health.checks?.leaves == true }
-            ?? false
+    /// When the member's instances began to go unchecked, if a peer has told that. The distant past if it has said that its stop is not a
+    /// restart. Unlike its other evidence, this holds while it is absent.
+    package func stopTime(of member: MemberRecord) -> Instant? {
+        guard let entry = healthGossip?.entries[member.actor], entry.stamp.generation >= member.generation else { return nil }
+        return entry.report.health.checks?.leaves == true ? Instant(nanoseconds: .min / 2) : entry.leftAt
     }
 
     /// Nil if there is no report, it comes from a run that has been replaced by a newer one, or the member has been forgotten.

@@ -61,6 +61,11 @@ final class AgentDatabase: TemplateDatabase {
             }
             if budget.allows(wait: .zero) { return result }
         } catch {
+            if id != nil, code == .notFound {
+                // A load balancer has chosen another agent, or this one has restarted. A new watch ends the old one's snapshot.
+                (watch, self.snapshot) = (AgentWatch(client, changed: changed), .unsupported)
+                return try rows(of: statement, within: budget)
+            }
             if budget.allows(wait: .zero) { throw TemplateError(error, code: code) }
         }
         throw .overBudget

@@ -68,6 +68,18 @@ import Testing
         #expect(try watcher.render("SELECT id AS time FROM t"))
     }
 
+    @Test("render schedule: slow renderings that are retried without a rest delay the next change by at most 5 seconds")
+    func boundedRest() {
+        var (schedule, now) = (RenderSchedule(), Instant.zero)
+        for _ in 0..<10 {
+            schedule.begin(now: now)
+            now = now + .seconds(60)
+            schedule.finish(now: now, changedOutput: false, poll: nil)
+        }
+        schedule.noteChange()
+        #expect(schedule.due == now + .seconds(5))
+    }
+
     @Test("render schedule: a rare change renders at once, and endless useless ones take a small share of the time")
     func schedule() throws {
         var (schedule, now, busy) = (RenderSchedule(), Instant.zero, Duration.zero)

@@ -6,9 +6,10 @@ import json
 import struct
 from collections.abc import Iterator
 
+import shared_schema
 from rolled_back import roll_back, save
 from subscription_histories import read_until, stream
-from support import Agent, Workspace, check, check_equal
+from support import Agent, Workspace, check, check_equal, wait_until
 
 SCHEMA = "CREATE TABLE s (id INTEGER NOT NULL PRIMARY KEY, port INTEGER);"
 DAY = 86_400 * 10**9
@@ -117,6 +118,33 @@ def test_schema_changes(workspace: Workspace) -> None:
             agent.client().execute("REPLACE INTO other (id) VALUES (1)")
             check_equal(json.loads(response.readline()).get("missing", {}).get("tables"), ["s"], schema)
             read_until(response, "change")
+
+
+def test_replaced_column(workspace: Workspace) -> None:
+    """The feed names a table in which one transaction has dropped a column and added another of that name."""
+    agents = shared_schema.cluster(workspace, 2)
+    agents[0].client().execute(SCHEMA, "INSERT INTO s VALUES (1, 1)")
+    wait_until(lambda: agents[1].client().query("SELECT name FROM sqlite_schema WHERE name = 's'"), 60, "the table arrives")
+    with feed(agents[0]) as local, feed(agents[1]) as remote:
+        for response in (local, remote):
+            read_until(response, "position")
+        agents[0].client().execute("ALTER TABLE s DROP COLUMN port", "ALTER TABLE s ADD COLUMN port INTEGER DEFAULT 5")
+        check_equal([read_until(response, "missing")["tables"] for response in (local, remote)], [["s"]] * 2, "the tables to read again")
+
+
+def test_quiet_restarts(workspace: Workspace) -> None:
+    """A subscription without changes keeps the IDs that are in use, however many restarts there are."""
+    agent = Agent(workspace, "host", schema=SCHEMA).start()
+    with stream(agent) as response:
+        names = {"": response.getheader("corro-query-id"), "&renew=true": response.getheader("corro-query-id")}
+        read_until(response, "eoq")
+    for _ in range(20):
+        agent.terminate()
+        agent.start()
+        for option, name in names.items():
+            with stream(agent, f"/{name}?from=0{option}", None) as response:
+                check_equal(response.status, 200, f"resuming with {option!r}")
+                names[option] = response.getheader("corro-query-id")
 
 
 def test_batches(workspace: Workspace) -> None:

@@ -48,7 +48,10 @@ final class SubscriptionLog {
     private static let addedTables = [
         "CREATE TABLE IF NOT EXISTS headers (number INTEGER PRIMARY KEY, id BLOB NOT NULL, columns BLOB NOT NULL, epoch INTEGER NOT NULL)",
         "CREATE TABLE IF NOT EXISTS past_queries (hash INTEGER PRIMARY KEY)",
-        "CREATE TABLE IF NOT EXISTS ids (first_id BLOB, id BLOB, run_end INTEGER, reach INTEGER, PRIMARY KEY (first_id, id)) WITHOUT ROWID",
+        """
+        CREATE TABLE IF NOT EXISTS ids (first_id BLOB, id BLOB, run_end INTEGER, reach INTEGER, used INTEGER, PRIMARY KEY (first_id, id))
+        WITHOUT ROWID
+        """,
     ]
     /// The version of the layout above. A log with another version is reset.
     private static let format: Int64 = 1

@@ -8,7 +8,7 @@ package struct RenderSchedule: Sendable {
     private static let idleFactor = 25
     /// The charge for a rendering that changes the output.
     private static let usefulFactor = 2
-    /// The most that a charge exceeds twice the duration.
+    /// The longest delay of a rendering, however many slow or failed ones came before.
     private static let longestRest = Duration.seconds(5)
     /// A template rests only for the charges beyond this, so occasional changes reach the file at once.
     private static let allowance = Duration.seconds(1)
@@ -30,9 +30,8 @@ package struct RenderSchedule: Sendable {
 
     /// - Parameter poll: render again after this time even if no change is reported.
     package mutating func finish(now: Instant, changedOutput: Bool, poll: Duration?) {
-        let cost = now - began
-        let charge = min(cost * (changedOutput ? Self.usefulFactor : Self.idleFactor), cost * Self.usefulFactor + Self.longestRest)
-        paidUntil = max(paidUntil, began) + charge
+        let charge = (now - began) * (changedOutput ? Self.usefulFactor : Self.idleFactor)
+        paidUntil = min(max(paidUntil, began) + charge, now + Self.allowance + Self.longestRest)
         pollAt = poll.map { now + $0 }
     }
 }

@@ -127,7 +127,9 @@ public final class SubscriptionChanges: Sendable {
     public let encodings = EncodingCache()
 
     /// - Parameter changes: at least one.
-    public init(_ changes: [SubscriptionChange], batchEnd: UInt64? = nil) {
+    public convenience init(_ changes: [SubscriptionChange]) { self.init(changes, batchEnd: nil) }
+
+    package init(_ changes: [SubscriptionChange], batchEnd: UInt64?) {
         precondition(!changes.isEmpty, "a batch has changes")
         self.changes = changes
         self.batchEnd = batchEnd ?? changes[changes.count - 1].id

@@ -61,6 +61,9 @@ extension APIHandler {
         let position = try query.position()
         let (access, inlineCodes) = (sql(for: call), call.request.head.wantsInlineCodes)
         let (principal, watchID) = (call.bearer.map { Principal.named($0) } ?? .anonymous, query.text("watch"))
+        guard watchID == nil || position.isEmpty else {
+            return exchange.respond(.error(400, "`after` cannot be combined with `watch`, whose snapshot may be older", code: .badRequest))
+        }
         let rowTimeout: Duration? = timeout ?? limits.queryTimeout
         @Sendable func run() {
             let watch = watchID.flatMap { watches[$0] }

@@ -55,6 +55,6 @@ extension APIHandler {
 extension Response {
     /// Temporary, because the agent may just have restarted.
     static var unknownWatch: Response {
-        .error(503, "the watch has ended, or belongs to another agent: open a new one", code: .unavailable)
+        .error(503, "the watch has ended, or belongs to another agent: open a new one", code: .notFound)
     }
 }

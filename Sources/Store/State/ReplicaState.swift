@@ -98,8 +98,12 @@ final class ReplicaState {
         hasNewSchema = true
         context.recorder?.isReshaped = true
         if let recorder = context.recorder, previous.isShared {
-            // A name that passes to another table changes all of its rows at once.
-            let replaced = previous.tables.filter { unchanged[$0.id] == nil && catalog.table(named: $0.name)?.id != $0.id }
+            // A name that passes to another table or column changes all of its rows at once.
+            let replaced = previous.tables.filter { old in
+                guard unchanged[old.id] == nil else { return false }
+                return catalog.table(named: old.name).map { $0.id != old.id || $0.columns.map(\.wireID) != old.columns.map(\.wireID) }
+                    ?? true
+            }
             recorder.noteIncomplete(tables: BytewiseSet(replaced.map(\.name)))
         }
         context.schemaChanged(catalog)

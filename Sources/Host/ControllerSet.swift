@@ -37,7 +37,6 @@ package final class ControllerSet: ControllerContext {
         health = HealthController(settings.health)
         var controllers: [any Controller] = [
             availability, register, schema, dropPurge, table, NodeStateController(), TombstoneController(), health,
-            LostInsertController(),
         ]
         denials = environment.denials.map { DenialController($0, chain: environment.certificateKeys) }
         // Only this one precedes the view, which depends on whether this host was removed.

@@ -12,10 +12,7 @@ extension Store {
         let group = replica.unknownPart(of: offered)
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
-        let mergesDeferred = backlog.deferred.versions > 0 && (!group.required.isEmpty || backlog.waitingUpdates.count > 0)
-        // In a catch-up, a row may consist of updates alone, because they have overwritten all of its insert.
-        let isCatchUp = !group.empties.isEmpty || group.chunks.contains { $0.ties != .none }
-        var batch = ApplyBatch(backlog, usesSavepoints: mergesDeferred, updates: isCatchUp ? .review : .wait)
+        var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && backlog.deferred.versions > 0)
         do throws(StoreError) {
             return try merge(group, without: excluded, &batch)
         } catch {
@@ -24,7 +21,7 @@ extension Store {
         let (harmless, refusedBefore) = batch.salvage(group)
         // This makes sync try again as soon as the schema changes or a table is resumed.
         if !batch.deferred.isEmpty || backlog.deferred.versions > 0 { replica.schemaWork.hasWithheld = true }
-        batch = ApplyBatch(backlog, usesSavepoints: backlog.waitingUpdates.count > 0, updates: .wait)
+        batch = ApplyBatch(backlog, usesSavepoints: false)
         if !harmless.isEmpty { _ = try merge(VersionGroup(chunks: harmless, empties: []), without: [], &batch) }
         return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
     }
@@ -35,7 +32,7 @@ extension Store {
         } catch {
             guard batch.suggestedRetry == .withSavepoints else { throw error }
             // A chunk violates a local constraint. Retry with a savepoint around each version, so that the others are kept.
-            batch = ApplyBatch(backlog, usesSavepoints: true, updates: batch.updateRule)
+            batch = ApplyBatch(backlog, usesSavepoints: true)
             return try commit(&batch, group, without: others)
         }
     }
@@ -71,7 +68,6 @@ extension Store {
                 if options.forgetsDeletions { try batch.applyRefusedAgain(chunks) }
                 try batch.waiveOverdue(requiredBy: &group, deferredMerger)
             }
-            try batch.finishUpdates(of: group)
             if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
@@ -93,15 +89,7 @@ extension Store {
         return result
     }
 
-    /// Reports that the node knows of no version that it could still get. After several reports, the updates that still wait for their
-    /// inserts are merged without them by `upkeep`.
-    package func noteNothingMissing() {
-        guard backlog.waitingUpdates.count > 0 else { return }
-        backlog.waitingUpdates.beginBatch(ledger)
-        if !backlog.waitsForTables, backlog.waitingUpdates.age() { replica.schemaWork.schemaChanged() }
-    }
-
-    /// The number of deferred versions, which wait for the schema, for cells that a peer had dropped, for a paused table or for an insert.
+    /// The number of deferred versions, which wait for the schema, for cells that a peer had dropped, or for a paused table.
     public var waitingVersions: Int { backlog.deferred.versions }
     /// The total size of their chunks.
     public var waitingBytes: Int { backlog.deferred.bytes }

@@ -92,7 +92,6 @@ extension Store {
         }
         (keyLists, tombstones) = (KeyListCollector(), TombstoneCollector(openedAt: tombstones.openedAt))
         catchUp.begin(options)
-        if backlog.waitingUpdates.count > 0 { replica.schemaWork.schemaChanged() }
         replica.clusterRecordRevision += 1
         replica.noticeSchemaRecords()
         // The changes must be returned even if this fails. The next merge reads the pauses again.

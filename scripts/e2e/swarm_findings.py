@@ -11,7 +11,7 @@ import subprocess
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
 KNOWN_FAULTS = {
-    "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
+    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
 }
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {

@@ -74,29 +74,6 @@ def test_catching_up(workspace: Workspace) -> None:
         wait_until(lambda: status(second)["problems"] == [], 30, "the problems have ended")
 
 
-def test_update_during_rollout(workspace: Workspace) -> None:
-    """A host that defers an insert for an added column shows no row for its update, so that a sweep cannot match its defaults."""
-    schema = COMMON.replace("DEFAULT 0", "DEFAULT 0, seen INTEGER DEFAULT 0")
-    wider = schema.replace("seen INTEGER DEFAULT 0", "seen INTEGER DEFAULT 0, zone TEXT NOT NULL DEFAULT ''")
-    first, second = workspace.cluster(2, schema=schema)
-    give_schema(first, wider)
-    write(first, "INSERT INTO svc (id, port) VALUES (1, 8080)")
-    update = write(first, "UPDATE svc SET seen = 5", options="wait=1&wait_timeout=1")
-    check_equal(update["durable"]["enough"], False, "the confirmation of the update")
-    other = write(first, "INSERT INTO accounts VALUES (1, 50)", options="wait=1&wait_timeout=30")
-    check(other["durable"]["enough"], f"a later transaction is held back: {other}")
-    wait_until(lambda: status(second)["waiting_for_schema"] == 2, 30, "the insert and the update wait")
-    after = f"{update['actor_id'].replace('-', '')}:{update['version']}"
-    check_equal(read_status(second, after), 503, "a read after the update")
-    check_equal(second.client().query("SELECT * FROM svc"), [], "the rows during the rollout")
-    write(second, "DELETE FROM svc WHERE port = 0")
-
-    give_schema(second, wider)
-    check_equal(read_status(second, after, timeout=25), 200, "the same read afterwards")
-    for agent in (first, second):
-        check_equal(agent.client().query("SELECT port, seen FROM svc"), [[8080, 5]], f"the rows of {agent.name}")
-
-
 def test_catalog_during_rollout(workspace: Workspace) -> None:
     """A host that returns during a rollout has the current services and keys, although it withholds other transactions."""
     first = Finder(workspace, "one", schema=COMMON).start().find()

@@ -9,7 +9,7 @@ public struct Chunk: Hashable, Sendable {
     public var body: [UInt8]
     /// Set by a peer that reads the chunk from its database. It has no meaning in a chunk that comes straight from its writer.
     public var ties: ChunkTies
-    /// Set only in a chunk of a catch-up group on its way to the store.
+    /// Set only in a reduced chunk on its way to the store.
     package var overwriters: Overwriters?
 
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8], ties: ChunkTies = .none) {

@@ -12,10 +12,10 @@ package struct VersionGroup: Hashable, Sendable {
         self.required = required
     }
 
-    /// The content of a store operation, whose reduced and empty versions name the required ones, or else its shared ones.
+    /// The content of a store operation, whose reduced and empty versions name the required ones.
     package init(received chunks: [Chunk], _ empties: [EmptyVersions]) {
         self.init(chunks: chunks, empties: empties)
-        if case .among(let versions)? = empties.first?.overwriters ?? chunks.first(where: { $0.overwriters != nil })?.overwriters {
+        if case .among(let versions)? = empties.first?.overwriters ?? chunks.first(where: { $0.ties == .reduced })?.overwriters {
             required = versions
         }
     }
@@ -24,8 +24,7 @@ package struct VersionGroup: Hashable, Sendable {
     package var operation: StoreOperation {
         var (chunks, empties) = (chunks, empties)
         let overwriters: Overwriters? = required.isEmpty ? nil : .among(required)
-        let carriers: ChunkTies = omitsCells ? .reduced : .shared
-        for index in chunks.indices where chunks[index].ties == carriers { chunks[index].overwriters = overwriters }
+        for index in chunks.indices where chunks[index].ties == .reduced { chunks[index].overwriters = overwriters }
         for index in empties.indices { empties[index].overwriters = overwriters }
         return .apply(chunks: chunks, empties: empties)
     }

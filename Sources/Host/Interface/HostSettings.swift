@@ -29,8 +29,6 @@ package struct HostSettings: Sendable {
     package var storeOptions: StoreOptions {
         var options = store
         (options.limits, options.awaitsCatchUp, options.remembersCluster) = (limits, true, runsControllers)
-        options.updatesAwaitInserts = runsControllers && mutant != .updatesCreateRows
-        options.withholdsSharedChunks = !options.updatesAwaitInserts || mutant == .builtInsWithheld
         options.skipsNumbersAtStart = mutant != .filesTrusted
         options.sharedSchema.mutant = mutant.flatMap { SharedSchemaOptions.Mutant(rawValue: $0.rawValue) }
         return options
@@ -43,7 +41,7 @@ package struct HostSettings: Sendable {
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations]) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
-        if runsControllers, mutant != .builtInsWithheld, mutant != .builtInsQueued { features.insert(.builtInsFirst) }
+        if runsControllers, mutant != .builtInsQueued { features.insert(.builtInsFirst) }
         if runsControllers { features.insert(.standings) }
         if runsServices { features.insert(.checkEvidence) }
         return features.subtracting(withheld)

@@ -22,14 +22,6 @@ extension Node {
             isMergeFailing = false
             sync.absent.storeSucceeded()
             var isComplete = batch.chunks.map { ledger.isComplete($0.actor, $0.version) }
-            // The batch may also complete deferred versions, such as updates that waited for its inserts.
-            for case .completed(let actor, let versions) in changes where ledger.mayHaveGaps {
-                let version = versions.lowerBound
-                guard version == versions.upperBound, ledger[actor]?.partials[version]?.missing.isEmpty == true,
-                    !batch.chunks.contains(where: { $0.version == version && $0.actor == actor })
-                else { continue }
-                effects.append(.notify(.versionApplied(actor, version: version)))
-            }
             note(changes, now: now)
             // Report each version that this batch completed once, whichever of its chunks came last.
             for (index, id) in batch.chunks.enumerated() where !isComplete[index] && ledger.isComplete(id.actor, id.version) {

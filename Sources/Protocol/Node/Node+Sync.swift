@@ -13,17 +13,6 @@ extension Node {
         return isLevel && (!hasAbsentMembers || ledger.scattered.allSatisfy { membership.members.member($0) != nil })
     }
 
-    /// Whether some versions have arrived whole and are not merged.
-    package var hasDeferredVersions: Bool { ledger.scattered.contains { ledger[$0]?.deferred.isEmpty == false } }
-
-    /// Whether the node knows of versions that it lacks and can still get. Refused versions do not count, and neither does anything while
-    /// the limit on deferred versions keeps others out.
-    package var expectsVersions: Bool {
-        let (lack, refused) = (lack, refusedWrites)
-        guard !refused.contains(where: { $0.example.cause == .deferralLimit }) else { return false }
-        return lack.versions > refused.reduce(0) { $0 &+ $1.versions } || !sync.catchUp.isEmpty || hasUnfinishedSnapshot
-    }
-
     /// The bytes that have been received and wait in memory for the rest of a catch-up. They survive broken sessions.
     package var unstoredBytes: Int { sync.catchUp.bytes + sync.partialValues.bytes }
 

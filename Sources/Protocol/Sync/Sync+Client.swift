@@ -99,10 +99,8 @@ extension Sync {
             catchUp.hold(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: .shared), from: own[index].id, now: now)
         } else if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && ControlTable.isUrgent(chunk.body) {
             arrived.insert(chunk.id)
-            // The chunk is merged alone, so its refusal must not affect the rest of its batch, as that of a reduced one would. After an
-            // overflow it stays shared, so that it does not wait for an insert that may be overwritten entirely.
-            let isShared = builtIns != nil && chunk.ties != .none && ControlTable.changed(by: chunk.body) == nil
-            outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: isShared ? .shared : .none)))
+            // Drop the chunk's ties: it is merged alone, so its refusal must not affect the rest of its batch.
+            outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
         } else {
             catchUp.hold(chunk, from: own[index].id, now: now)
         }

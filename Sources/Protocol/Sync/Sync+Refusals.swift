@@ -68,8 +68,7 @@ extension Sync {
     func submit(_ release: CatchUp.Release, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         var group = VersionGroup(chunks: release.content.chunks, empties: release.content.empties)
         let dispensable = refusals.dispensable(among: context.members, now: now)
-        // The insert of a row that a shared chunk updates may be among the required versions too.
-        if group.omitsCells || builtIns != nil {
+        if group.omitsCells {
             group.required = requiredVersions(of: release, context.ledger)
             for (actor, versions) in dispensable { group.required.remove(versions, of: actor) }
         }

@@ -4,6 +4,7 @@
 package enum KnownFault: String, CaseIterable, Sendable {
     case isolationNoticedLate = "isolation-noticed-late"
     case silentCatchUp = "silent-catch-up"
+    case rowBeforeInsert = "row-before-insert"
     case resumptionMissed = "resumption-missed"
     case auditBlocked = "audit-blocked"
     case isolationOutlastsLoss = "isolation-outlasts-loss"

@@ -23,7 +23,6 @@ extension ApplyBatch {
         let places = try merger.places()
         for place in replica.options.forgetsDeletions ? places : places.reversed() {
             let actor = replica.sites.actors[place.site]
-            guard !backlog.waitingUpdates.contains(ActorVersion(actor, place.version)) else { continue }
             // A queue is merged as a whole.
             guard isResuming || group.required[actor]?.contains(place.version) == true else { continue }
             switch try retry(site: place.site, version: place.version) {
@@ -74,9 +73,7 @@ extension ApplyBatch {
             // A reduced version is not deferred, because it would later be merged, and served to peers, without what overwrote it. Only a
             // thin chunk is, since other peers complete it.
             let staysInvisible = deferred.contains(chunk.id) && (chunk.ties != .reduced || thin.contains(chunk.id))
-            // A shared chunk has all its cells, like a broadcast.
-            let isWhole = chunk.isIndependent || chunk.ties == .shared && !replica.options.withholdsSharedChunks
-            if isWhole || staysInvisible || urgent.contains(chunk.id) {
+            if chunk.isIndependent || staysInvisible || urgent.contains(chunk.id) {
                 chunks.append(chunk)
             } else if deferred.contains(chunk.id), !named.contains(chunk.id), let table = replica.pauses.heldTables(of: chunk).first {
                 // The table's resumption waits for this version. Sync does not request a refused one before that, but with a tombstone

@@ -17,8 +17,6 @@ struct ApplyBatch {
     let replica: ReplicaState
     let backlog: MergeBacklog
     let usesSavepoints: Bool
-    /// What happens to a version that would create a row without being its insert.
-    var updateRule: RowCreations.Rule
     var changes: [LedgerChange] = []
     private(set) var refused: [RefusedChunk] = []
     /// The versions that were deferred instead of merged, and those of their chunks that lack the cells of a dropped column.
@@ -32,10 +30,8 @@ struct ApplyBatch {
     private(set) var allHaveRows = true
     var schema = BatchSchemaChanges()
 
-    init(_ backlog: MergeBacklog, usesSavepoints: Bool, updates: RowCreations.Rule = .create) {
+    init(_ backlog: MergeBacklog, usesSavepoints: Bool) {
         replica = backlog.replica
-        updateRule = replica.options.updatesAwaitInserts ? updates : .create
-        backlog.waitingUpdates.beginBatch(replica.ledger)
         self.backlog = backlog
         self.usesSavepoints = usesSavepoints
     }
@@ -44,7 +40,7 @@ struct ApplyBatch {
     ///
     /// Callers decide by `suggestedRetry`, never by the error. The error has the reason for those that do not retry, such as the
     /// installation of a snapshot.
-    mutating func abort(_ reason: String, retry: Retry) -> StoreError {
+    private mutating func abort(_ reason: String, retry: Retry) -> StoreError {
         suggestedRetry = retry
         return .statementRefused(message: reason, sql: "")
     }
@@ -129,7 +125,7 @@ struct ApplyBatch {
             return refused.append(CrashGuard.refusal(of: chunk.id))
         }
         do throws(MergeFailure) {
-            do throws(MergeFailure) { try merge(chunk) } catch { try deferUpdate(chunk, after: error) }
+            try merge(chunk)
         } catch {
             switch error {
             case .unknown(let reason): refused.append(RefusedChunk(id: chunk.id, reason: reason.description))
@@ -322,7 +318,7 @@ struct ApplyBatch {
     }
 
     /// Buffers a chunk until the rest of its version arrives or the schema fits it.
-    mutating func buffer(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?)
+    private mutating func buffer(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?)
         throws(MergeFailure)
     {
         try backlog.countDeferred(chunk, site: site, reason: reason)
@@ -360,7 +356,6 @@ struct ApplyBatch {
     func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
         var merger = RowMerger(catalog: replica.catalog, clocks: replica.clocks, site: site, version: version)
         merger.reversesTies = replica.options.reversesTies
-        merger.creations = creations(by: ActorVersion(replica.sites.actors[site], version))
         merger.tally = replica.tally
         merger.tally?.enter(site: site, timestamp)
         if replica.options.forgetsDeletions {
@@ -373,7 +368,7 @@ struct ApplyBatch {
         guard usesSavepoints else { return try body(&self) }
         let changes = replica.overlay.changes
         let mark = replica.context.recorder?.mark
-        let (waiting, counted, ready) = (backlog.deferred, replica.tally?.mark, backlog.waitingUpdates.ready.count)
+        let (waiting, counted) = (backlog.deferred, replica.tally?.mark)
         try inStore { () throws(StoreError) in try replica.connection.statement("SAVEPOINT one_version").run() }
         do throws(MergeFailure) {
             try body(&self)
@@ -385,7 +380,6 @@ struct ApplyBatch {
                 try replica.connection.statement("RELEASE one_version").run()
                 if let mark { replica.context.recorder?.rollBack(to: mark) }
                 backlog.deferred = waiting
-                backlog.waitingUpdates.ready.removeSubrange(ready...)
                 if let counted { replica.tally?.rollBack(to: counted) }
                 try replica.restoreClocks(changes: changes)
                 try replica.catalog.readHeld(replica.connection)

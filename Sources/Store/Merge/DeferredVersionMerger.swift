@@ -52,13 +52,12 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
             return []
         }
         replica.schemaWork.retried = end
-        var batch = ApplyBatch(backlog, usesSavepoints: true, updates: .wait)
+        var batch = ApplyBatch(backlog, usesSavepoints: true)
         do throws(StoreError) {
             return try batch.write(owner) { batch throws(StoreError) in
                 replica.context.stopCapturing()
                 try batch.prepareSchema(for: [], deferred: versions)
                 for place in versions { try batch.retry(site: place.site, version: place.version) }
-                try batch.mergeReadyUpdates()
                 try batch.writeRanges()
                 replica.context.setCapturing(true)
                 if !batch.completed.isEmpty { replica.schemaWork.hasMerged = true }
@@ -97,22 +96,11 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
     func merge(_ places: [DeferredPosition]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
         if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
-        // An update that may precede its insert spares readers of the change feed the values that it has overwritten.
-        var batch = ApplyBatch(backlog, usesSavepoints: true, updates: .review)
-        do throws(StoreError) { return try merge(places, &batch) } catch {
-            guard batch.suggestedRetry == .withIndependentChunks else { throw error }
-        }
-        batch = ApplyBatch(backlog, usesSavepoints: true, updates: .wait)
-        return try merge(places, &batch)
-    }
-
-    private func merge(_ places: [DeferredPosition], _ batch: inout ApplyBatch) throws(StoreError) -> [LedgerChange] {
-        try batch.write(owner) { batch throws(StoreError) in
+        var batch = ApplyBatch(backlog, usesSavepoints: true)
+        return try batch.write(owner) { batch throws(StoreError) in
             replica.context.stopCapturing()
             try batch.prepareSchema(for: [], deferred: places)
             for place in places { try batch.retry(site: place.site, version: place.version) }
-            try batch.mergeReadyUpdates()
-            try batch.reviewCreatedRows()
             try batch.writeRanges()
             replica.context.setCapturing(true)
             return batch.changes
@@ -152,7 +140,7 @@ extension ApplyBatch {
 
     enum RetryOutcome {
         case merged
-        /// It needs a table, a column, a row or cells that are not here, or its table is paused.
+        /// It needs a table, a column or cells that are not here, or its table is paused.
         case waits
         /// It fits the schema, and the merge refuses it.
         case refused
@@ -195,7 +183,6 @@ extension ApplyBatch {
         } catch {
             // The version stays deferred. A failing constraint may be gone after the next schema change.
             if case .store(let error) = error { throw error }
-            if backlog.waitingUpdates.wait(ActorVersion(actor, version), after: error) != nil { return .waits }
             if case .constraint(_, .forgottenDeletion) = error { backlog.outdated = (actor, version) }
             // The version may also update a row whose insertion is deferred later in the order.
             replica.schemaWork.hasFailed = true

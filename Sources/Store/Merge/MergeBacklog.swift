@@ -3,8 +3,8 @@ import PatinaCore
 /// The versions that have arrived but cannot be merged yet, and the limits on them.
 ///
 /// A *partial* version lacks some of its chunks. A *deferred* version needs a table or column that the schema lacks, a table that is
-/// paused, cells that its sender had dropped, or the insert of a row that it updates. The chunks of both kinds are stored in
-/// `__patina_chunks` and entered in the ledger, so sync does not fetch them again and peers can read them from this node unchanged.
+/// paused, or cells that its sender had dropped. The chunks of both kinds are stored in `__patina_chunks` and entered in the ledger, so
+/// sync does not fetch them again and peers can read them from this node unchanged.
 final class MergeBacklog {
     let replica: ReplicaState
     /// The totals of the deferred versions, equal to what is on disk.
@@ -13,7 +13,6 @@ final class MergeBacklog {
     var deferralReasons = DeferralReasons()
     /// The size of all stored chunks.
     var buffered = BufferedBytes()
-    let waitingUpdates = WaitingUpdates()
     var courtesy = MergeCourtesy()
     /// Nil only while the store is being opened.
     var follower: (any DeclarationFollower)?
@@ -37,9 +36,6 @@ final class MergeBacklog {
 
     /// The writer of `outdated`, while that version is still deferred.
     var outdatedWriter: ActorID? { outdated.flatMap { replica.ledger.isComplete($0.actor, $0.version) ? nil : $0.actor } }
-
-    /// Some versions wait for the schema or for a paused table, so an insert may be among them or be withheld because of them.
-    var waitsForTables: Bool { deferred.versions > waitingUpdates.count || replica.pauses.isPausing }
 
     /// So many versions wait for declarations of the shared schema that further ones are refused.
     var isFullForSharedSchema: Bool {
@@ -205,7 +201,6 @@ struct DeferralReasons: Hashable {
 
     mutating func note(_ reason: DeferralReason) {
         if case .pausedTable = reason { return }
-        if case .missingRow = reason { return }
         guard !reasons.contains(reason) else { return }
         if reasons.count == Self.limit { reasons.removeFirst() }
         reasons.append(reason)

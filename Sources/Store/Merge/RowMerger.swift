@@ -29,8 +29,6 @@ struct RowMerger {
     /// Imitates cr-sqlite, for replaying its recorded test vectors; see `Merge.merge`.
     var keepsMissedValues = false
     var tally: WriteTally?
-    /// Nil if an update may create its row.
-    var creations: RowCreations?
     private(set) var keys = KeyListBuilder()
     /// How many changes won, counted as cr-sqlite does.
     private(set) var impact = 0
@@ -112,12 +110,10 @@ struct RowMerger {
                 return value
             })
         values?.reset()
-        if decision.action == .insert || decision.action == .replace { try creations?.admit(row, of: table, key: key, hash: hash) }
         if isConflict { tally?.noteConflict(table.place) }
         expectsNewRows = decision.action == .insert
         impact += decision.impact
         guard decision.changesClock else { return }
-        creations?.updates.noteWritten(table, hash: hash)
         if let existence, local.clock.exists, local.clock.cells.isEmpty, local.clock.sentinel == nil {
             local.clock.sentinel = SentinelClock(site: site, version: version, sequence: existence, isDerived: table.hasOnlyMarkedRows)
         }
@@ -201,7 +197,6 @@ struct RowMerger {
             row.cells, site: site, version: version, hash: table.keying == .rowid ? UInt32(truncatingIfNeeded: hash) : nil, into: &record)
         try clocks.write(table, rowid: rowid, row.key, keyRange, record: record, isNew: true)
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
-        creations?.updates.noteWritten(table, hash: hash)
         impact += row.cells.count
         tally?.note(table.place, rows: 1, cells: row.cells.count, growth: 1, isLocal: false)
         return true
@@ -280,14 +275,8 @@ struct RowMerger {
             try batch.write(table, rowid: rowid, key: key, record: record, isNew: true)
         }
         keys.addRow(table, rowid: rowid, key: key)
-        creations?.updates.noteWritten(table, hash: keyHash(key))
         impact += table.columns.count
         return true
-    }
-
-    /// The clock of the row that a change is for.
-    func clock(of row: RowChange, in table: Table, key: [Value]) throws(StoreError) -> RowClock? {
-        try readLocal(row, table, key, row.key.withUnsafeBytes { keyHash($0) })?.clock
     }
 
     /// Returns nil when SQLite finds a different row for the key.

@@ -30,11 +30,6 @@ public struct StoreOptions: Sendable {
     /// If true, the engine calls `Store.noteProgress`, and tombstones are kept until it reports that the node has caught up. Otherwise the
     /// store can only infer that from its gaps.
     package var awaitsCatchUp = false
-    /// If true, a version that updates an absent row is deferred until the row arrives. The engine must then call
-    /// `Store.noteNothingMissing`, which ends the wait for an insert that is lost.
-    package var updatesAwaitInserts = false
-    /// If true, shared chunks are withheld with the reduced ones. That is needed unless updates await their inserts.
-    package var withholdsSharedChunks = true
     /// If true, opening keeps the rows of `__patina_members` and maintains the `SyncMark`. The engine must then update those rows.
     package var remembersCluster = false
     /// If true, opening skips the version numbers that may have been used since the files were written, in case they were rolled back.

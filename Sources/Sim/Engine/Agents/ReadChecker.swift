@@ -7,7 +7,7 @@ import PatinaStore
 ///
 /// - The rows are what those whole transactions produce for which `?after` returns at once. A read covers the rows of the transactions that
 ///   have become visible since the last one.
-/// - A row shows only values that a client wrote, unless its insert is out of reach.
+/// - An update may overtake its insert, but within the bound the row has only values that a client wrote.
 final class ReadChecker {
     private static let clockError = Duration.seconds(2)
 
@@ -111,7 +111,8 @@ final class ReadChecker {
             }
             guard let column = unwritten?.column else { return true }
             let detail = "node:\(host.index) has shown a row of \(insert.table) since \(since) whose \(column) no client wrote"
-            findings.violated(.writtenValues, detail)
+            let isHeldBack = !history.isPast(max(history[host].holdsTablesAt, history[host].thinLinkAt, history[writer].thinLinkAt))
+            findings.violated(.writtenValues, detail, known: isHeldBack || !host.isReady ? .rowBeforeInsert : nil)
             return true
         }
         findings.count(.writtenValues, isInForce: isInForce)

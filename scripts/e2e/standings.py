@@ -208,7 +208,7 @@ def check_unwritable_host(workspace: Workspace, agents: list[Finder], fault: con
 
 
 def test_full_disk(workspace: Workspace) -> None:
-    """Peers drop only the instances whose failed checks a host cannot store. It answers from memory, and gives errors for what it may have missed."""
+    """Peers drop only the instances whose failures a host cannot store. It answers from memory, or with an error if it may be behind."""
     agents = hosts(workspace, one="", two="", three="")
     refused = agents[2].refusing()
 

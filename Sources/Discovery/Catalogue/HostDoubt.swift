@@ -4,8 +4,8 @@ import PatinaHost
 /// Keeps "not known here" apart from "no healthy instance" while this node is out of contact with the instances' hosts. Clients keep their
 /// list after an error, but drop it after an empty answer.
 extension ServiceView {
-    /// The instances that match a query. If none of them is healthy, those of `lastKnown` hosts have their last known health. Returns nil if
-    /// there is still none, but some may be.
+    /// The instances that match a query. If none of them is healthy, those of `lastKnown` hosts have their last known health. Returns nil
+    /// if there is still none, but some may be.
     ///
     /// - Parameter worst: the worst health that the client accepts.
     package func instances<Failure>(upTo worst: ServiceHealth = .warning, where isWanted: (Instance) throws(Failure) -> Bool)

@@ -31,11 +31,14 @@ struct Patina: ParsableCommand {
                 "Operations",
                 subcommands: [
                     Cluster.self, JoinTokenCommand.self, TokenCommand.self, ClusterCACommand.self, ConfigCommand.self, Reload.self,
-                    LeaveCommand.self, BackupCommand.self, RestoreCommand.self, DebugCommand.self,
+                    BackupCommand.self, RestoreCommand.self, DebugCommand.self,
                 ]),
             CommandSection(
                 "Less common", isBrief: true,
-                subcommands: [ConsulCommand.self, FeedCommand.self, ImportCommand.self, TableCommand.self, TLS.self, VersionCommand.self]),
+                subcommands: [
+                    ConsulCommand.self, FeedCommand.self, ImportCommand.self, LeaveCommand.self, TableCommand.self, TLS.self,
+                    VersionCommand.self,
+                ]),
             // These were released at the top level. New diagnostics go only into `debug`.
             CommandSection(
                 "Also in debug", isBrief: true,

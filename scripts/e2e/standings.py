@@ -307,18 +307,16 @@ def test_graceful_restart(workspace: Workspace) -> None:
 
 def test_leave(workspace: Workspace) -> None:
     """The instances of an agent that was told to leave, or whose own restart_secs is 0, drop out when it stops. They return with it."""
-    agents = observer, command, api, brief = hosts(workspace, observer="restart_secs = 600", command="", api="", brief="restart_secs = 0")
+    agents = observer, command, brief = hosts(workspace, observer="restart_secs = 600", command="", brief="restart_secs = 0")
     start(workspace, agents)
     for agent in agents[1:]:
         register(agent, {"Name": "web"})
-    wait_for(observer, "web", ["api", "brief", "command"])
+    wait_for(observer, "web", ["brief", "command"])
     command.cli("leave")
-    wait_for(observer, "web", ["api", "brief"])
-    check_equal(put(api, "agent/leave")[0], 200, "agent/leave")
     wait_for(observer, "web", ["brief"])
     brief.terminate()
     wait_for(observer, "web", [])
-    check_equal([agent.started_process.wait(PATIENCE) for agent in (command, api)], [0, 0], "the exit codes")
+    check_equal(command.started_process.wait(PATIENCE), 0, "the exit code")
     command.start()
     wait_for(observer, "web", ["command"])
 

@@ -11,7 +11,8 @@ import subprocess
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
 KNOWN_FAULTS = {
-    "row-before-insert": 52, "isolation-noticed-late": 102, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
+    "catalog-behind-backlog": 3307, "indirect-host-unknown": 3297,
+    "row-before-insert": 52, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
 }
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
@@ -29,6 +30,7 @@ HOST_MUTANTS = {
     "gate-open": ("DDL waits for the cluster", 200),
     "handover-of-own-versions": ("a handover leaves nothing behind", 532),
     "handover-sampled": ("a handover leaves nothing behind", 16),
+    "history-readers-ignored": ("the feed has no holes", 3078),
     "image-identity-kept": ("no identity is issued twice", 224),
     "isolation-ignored": ("an isolated host doubts", 9),
     "keys-purged-young": ("no put is purged", 99),
@@ -44,9 +46,11 @@ HOST_MUTANTS = {
     "rebuilds-postponed": ("statements see new definitions", 147),
     "refusal-ignored": ("a removed host changes nothing", 256),
     "removed-signer-admits": ("removed signers admit nobody", 190),
+    "results-watched": ("templates end at the current rows", 3233),
     "revocations-ignored": ("revoked tokens stay revoked", 292),
     "rollback-ignored": ("first writes wait for peers", 684),
     "signers-by-name": ("only add-signer makes a signer", 78),
+    "stream-positions-trusted": ("always events-match-query", 3810),
     "syncs-skipped": ("no write is seen before its sync", 2),
     "tables-applied-apart": ("dead instances are not served", 4),
     "unseen-writes-ignored": ("migrations keep or report writes", 835),

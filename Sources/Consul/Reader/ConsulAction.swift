@@ -1,4 +1,4 @@
-/// The write routes of Consul's API: registering services and checks, updating their status, leaving, and forgetting a host.
+/// The write routes of Consul's API: registering services and checks, updating their status, and forgetting a host.
 enum ConsulAction: Hashable, Sendable {
     case register, registerCheck, nodeMaintenance
     /// For external hosts, which run no agent.
@@ -11,9 +11,6 @@ enum ConsulAction: Hashable, Sendable {
     /// The status is in the request body.
     case update(String)
     case forceLeave(node: String)
-    case leave
-
-    var isAdministrative: Bool { if case .forceLeave = self { true } else { self == .leave } }
 
     /// - Parameter path: decoded.
     init?(_ path: String) {
@@ -33,8 +30,6 @@ enum ConsulAction: Hashable, Sendable {
             self = .register
         } else if rest == "check/register" {
             self = .registerCheck
-        } else if rest == "leave" {
-            self = .leave
         } else if rest == "maintenance" {
             self = .nodeMaintenance
         } else if let id = name(behind: "service/deregister/") {

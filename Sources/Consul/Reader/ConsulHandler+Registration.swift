@@ -59,7 +59,6 @@ extension ConsulHandler {
         case .forceLeave(let node):
             // As in Consul, only the presence of the parameter counts.
             try await registry.forceLeave(node, prunes: query["prune"] != nil)
-        case .leave: await registry.leaveCluster()
         case .report(let kind, let check):
             let status = ["pass": ServiceHealth.passing, "warn": .warning][kind] ?? .critical
             try await registry.report(check, CheckResult(status, query["note"] ?? ""))

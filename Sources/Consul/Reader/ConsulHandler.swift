@@ -106,7 +106,7 @@ struct ConsulHandler: WebHandler {
         if path == TransactionRequest.path { return caller }
         let table: BuiltInTable? = KeyValueRequest.covers(path) ? .keyValues : QueryRoute(path)?.isExecution == false ? .queries : nil
         var reason = caller.refusal(isWriting: head.method != .get, tables: table.map { [$0.name] })
-        if head.method == .put, ConsulAction(path)?.isAdministrative == true { reason = caller.refusalToAdminister }
+        if head.method == .put, case .forceLeave? = ConsulAction(path) { reason = caller.refusalToAdminister }
         if let reason { throw Refusal(403, "Permission denied: \(reason)") }
         return caller
     }

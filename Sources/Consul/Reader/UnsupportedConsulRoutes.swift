@@ -9,7 +9,7 @@ enum UnsupportedConsulRoutes {
         ("discovery-chain/", mesh), ("peering", mesh),
         ("peering/", mesh), ("peerings", mesh), ("coordinate/", "Patina measures round-trip times, but has no network coordinates"),
         ("operator/", servers), ("snapshot", "Patina has no Consul server state to snapshot: use `patina backup` to back up the database"),
-        ("agent/join/", agent), ("agent/reload", agent), ("agent/metrics", agent),
+        ("agent/join/", agent), ("agent/leave", agent), ("agent/reload", agent), ("agent/metrics", agent),
         ("agent/metrics/", agent), ("agent/monitor", agent), ("agent/host", agent), ("agent/version", agent), ("internal/", servers),
     ]
     static let sessions = "Patina has no sessions and no locks: without consensus, two hosts could grant the same lock"

@@ -55,33 +55,37 @@ extension APIHandler {
     }
 
     func handleQuery(_ call: Route.Call) throws {
-        let (query, exchange, limit, span) = (call.query, call.exchange, call.limit, call.span)
-        let (timeout, blobs) = (try query.timeout(), try query.blobForm())
+        let (query, exchange) = (call.query, call.exchange)
+        let (given, blobs) = (try query.timeout(), try query.blobForm())
+        let timeout: Duration? = given ?? limits.queryTimeout
         let statement = try StatementDecoder.statement(call.request.body)
         let position = try query.position()
-        let (access, inlineCodes) = (sql(for: call), call.request.head.wantsInlineCodes)
-        let (principal, watchID) = (call.bearer.map { Principal.named($0) } ?? .anonymous, query.text("watch"))
-        guard watchID == nil || position.isEmpty else {
-            return exchange.respond(.error(400, "`after` cannot be combined with `watch`, whose snapshot may be older", code: .badRequest))
-        }
-        let rowTimeout: Duration? = timeout ?? limits.queryTimeout
-        @Sendable func run() {
+        let (access, watchID) = (sql(for: call), query.text("watch"))
+        let (limit, inlineCodes, span) = (call.limit, call.request.head.wantsInlineCodes, call.span)
+        if position.isEmpty {
             let watch = watchID.flatMap { watches[$0] }
             guard watchID == nil || watch != nil else { return exchange.respond(.unknownWatch) }
-            // One version can release many reads at once. They queue for the database instead of failing after their wait.
-            if !position.isEmpty { limit.force() } else if !limit.enter() { return exchange.respond(.overloaded) }
+            guard limit.enter() else { return exchange.respond(.overloaded) }
             let answer = QueryResponseWriter(
                 to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
-            exchange.onGone(
-                watch?.query(statement, by: principal, timeout: rowTimeout, into: answer)
-                    ?? access.query(statement, timeout: rowTimeout, into: answer))
+            return exchange.onGone(
+                watch?.query(statement, by: call.bearer.map { .named($0) } ?? .anonymous, timeout: timeout, into: answer)
+                    ?? access.query(statement, timeout: timeout, into: answer))
         }
-        if position.isEmpty { return run() }
+        guard watchID == nil else {
+            return exchange.respond(.error(400, "`after` cannot be combined with `watch`, whose snapshot may be older", code: .badRequest))
+        }
         // The waits have a limit of their own, so that they cannot block other queries.
         let task = Task {
-            if await access.waitUntilSeen(position, timeout: rowTimeout ?? DurableWait.longestTimeout) { return run() }
-            let reason = "the versions in `after` have not reached this node: try again later, or query the node that wrote them"
-            exchange.respond(.error(503, reason, code: .timeout))
+            guard await access.waitUntilSeen(position, timeout: timeout ?? DurableWait.longestTimeout) else {
+                let reason = "the versions in `after` have not reached this node: try again later, or query the node that wrote them"
+                return exchange.respond(.error(503, reason, code: .timeout))
+            }
+            // One version can release many reads at once. They queue for the database, as far as its own limit allows.
+            limit.force()
+            let answer = QueryResponseWriter(
+                to: exchange, batchBytes: limits.rowBytes, limit: limit, blobs: blobs, inlineCodes: inlineCodes, span: span)
+            exchange.onGone(access.query(statement, timeout: timeout, into: answer))
         }
         exchange.onGone { task.cancel() }
     }

@@ -57,6 +57,7 @@ final class FaultHistory {
     struct Link {
         /// No working host could relay around a cut.
         var severed = Outage()
+        var cut = Outage()
         /// The other host ran, and some path led to it.
         var reachedAt = Instant.zero
     }
@@ -125,6 +126,11 @@ final class FaultHistory {
 
     /// Hosts may refuse each other's transactions for good.
     var hasExpiredTombstones: Bool { expiry.map { $0 <= now } ?? false }
+
+    /// Whether a link of the host has been cut for longer than the bound.
+    func hasBrokenLink(_ host: SimulatedHost) -> Bool {
+        links[host.index].contains { !isPast($0.cut.lastAt) && $0.cut.lastAt - $0.cut.start >= Self.bound }
+    }
 
     func hasClone(_ host: SimulatedHost) -> Bool { machines.contains { $0 !== host && $0.identity == host.identity } }
 
@@ -273,6 +279,7 @@ final class FaultHistory {
                     parts = parts.map { $0 == parts[left] ? parts[right] : $0 }
                 }
                 guard !isWhole(left, right) else { continue }
+                links[left][right].cut.extend(to: now)
                 if !relays.contains(where: { $0 != left && $0 != right && isWhole(left, $0) && isWhole($0, right) }) {
                     links[left][right].severed.extend(to: now)
                 }

@@ -12,6 +12,8 @@ import PatinaSimMeasures
 final class ServiceChecker {
     /// How long hosts stay doubted after an isolation has ended.
     private static let returnTime = Duration.seconds(20)
+    /// How long a host that has started can keep a member that it has not heard of.
+    private static let unheardTime = Duration.seconds(35)
     /// The time in which the hosts learn that an agent has stopped.
     private static let noticeTime = Duration.seconds(3)
 
@@ -33,6 +35,8 @@ final class ServiceChecker {
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[Int]: Instant] = [:]
+    /// The last known fault in each observer's answers about each host. Its effect outlasts its cause for a moment. Never iterated.
+    private var marks: [[Int]: (fault: KnownFault, at: Instant)] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
         (self.findings, history, self.hosts, self.services, self.mayDiffer) = (findings, findings.history, hosts, services, mayDiffer)
@@ -100,8 +104,9 @@ final class ServiceChecker {
         let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
         let isCatchingUp = check == .liveInstances && history.hasExpiredTombstones && !(observer.isReady && host.isReady)
         guard mayDiffer, !isCatchingUp, differ(withholds ? "id || status" : "id") else {
-            let isLate = check == .deadInstances && isStillProbing(host, at: observer)
-            return findings.violated(check, detail, known: isLate ? .isolationNoticedLate : nil)
+            let pair = [observer.index, host.index]
+            if let fault = knownFault(behind: check, at: observer, about: host) { marks[pair] = (fault, now) }
+            return findings.violated(check, detail, known: marks[pair].flatMap { now - $0.at <= FaultHistory.catchUpTime ? $0.fault : nil })
         }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
@@ -161,13 +166,23 @@ final class ServiceChecker {
             return !history.isPast(
                 max(history[other].crashedAt, history[other].awayAt, history.inTouchSince(observer, other)), by: Self.returnTime)
         }
-        return !isUpToDate(observer) || lost >= 2
+        return !isUpToDate(observer) || lost >= 2 || now - observer.upSince < Self.unheardTime
     }
 
-    /// A host probes one member in each period.
-    private func isStillProbing(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
-        let (reachedAt, lost) = (history[observer, host].reachedAt, history.links[observer.index].count { history.isPast($0.reachedAt) })
-        return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
-            && observer.aliveMembers.contains { $0.actor == host.identity }
+    private func knownFault(behind check: HostCheck, at observer: SimulatedHost, about host: SimulatedHost) -> KnownFault? {
+        let isListed = observer.aliveMembers.contains { $0.actor == host.identity }
+        guard check == .liveInstances else {
+            // A host probes one member in each period.
+            let (reachedAt, links) = (history[observer, host].reachedAt, history.links[observer.index])
+            let lost = links.count { history.isPast($0.reachedAt) }
+            let isProbing = lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
+            return isProbing && isListed ? .isolationNoticedLate : nil
+        }
+        if history.hasBrokenLink(host), !isListed { return .indirectHostUnknown }
+        let isUnready = !observer.isReady || !host.isReady
+        if isUnready, !history.isPast(max(history[observer].thinLinkAt, history[host].thinLinkAt)) { return .catalogBehindBacklog }
+        // Such a long absence leaves a backlog too, and rules out a snapshot.
+        let isBehind = isUnready || observer.ledger?.fingerprint != host.ledger?.fingerprint
+        return history.hasExpiredTombstones && isBehind ? .catalogBehindBacklog : nil
     }
 }

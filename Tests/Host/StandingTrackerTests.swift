@@ -164,6 +164,7 @@ import Testing
     func start() {
         let left = View(.left)
         #expect(left.at(14) == .trusted && left.at(15) == .gone && View(.down).at(0) == .failed)
+        #expect(View(.suspect).at(14, .left) == .trusted && View(.suspect).at(15, .left) == .gone)
         let joining = View(nil)
         joining.facts.isWatching = false
         #expect(joining.at(1, .alive, .missing) == .trusted && joining.at(2, nil, .pending) == .trusted)

@@ -109,6 +109,8 @@ struct StandingTracker {
         for row in shown.rows {
             let (actor, old) = (row.record.actor, entries[row.record.actor]?.host)
             var entry = entries[actor] ?? Entry(host: ServiceHost(record: row.record, state: row.state, since: now, standing: .failed))
+            // A member that this process never saw running may have stopped long ago.
+            if entry.isUnheard, row.state == .left { beginWait(of: &entry, now: startedAt) }
             Self.describe(&entry, by: row)
             if old?.state != row.state { entry.host.since = now }
             if row.state == .down {

@@ -132,6 +132,18 @@ def test_replaced_column(workspace: Workspace) -> None:
         check_equal([read_until(response, "missing")["tables"] for response in (local, remote)], [["s"]] * 2, "the tables to read again")
 
 
+def test_added_column(workspace: Workspace) -> None:
+    """A stream of updates outlasts a column that is added to the shared schema."""
+    (agent,) = shared_schema.cluster(workspace, 1)
+    agent.client().execute(SCHEMA)
+    with contextlib.closing(agent.client()) as client:
+        client.connection.request("POST", "/v1/updates/s")
+        response = client.connection.getresponse()
+        agent.client().execute("ALTER TABLE s ADD COLUMN zone TEXT")
+        insert(agent, 1)
+        check_equal(list(json.loads(response.readline())), ["notify"], "the next event")
+
+
 def test_quiet_restarts(workspace: Workspace) -> None:
     """A subscription without changes keeps the IDs that are in use, however many restarts there are."""
     agent = Agent(workspace, "host", schema=SCHEMA).start()

@@ -101,8 +101,8 @@ final class ReplicaState {
             // A name that passes to another table or column changes all of its rows at once.
             let replaced = previous.tables.filter { old in
                 guard unchanged[old.id] == nil else { return false }
-                return catalog.table(named: old.name).map { $0.id != old.id || $0.columns.map(\.wireID) != old.columns.map(\.wireID) }
-                    ?? true
+                guard let new = catalog.table(named: old.name), new.id == old.id else { return true }
+                return new.columns.contains { column in old.columns.contains { $0.name === column.name && $0.wireID != column.wireID } }
             }
             recorder.noteIncomplete(tables: BytewiseSet(replaced.map(\.name)))
         }

@@ -28,6 +28,8 @@ final class ChangeRecorder {
     /// The schema has changed since `subscribe`. This is false in a commit that only reports an earlier change, such as one that was rolled
     /// back.
     var isReshaped = false
+    /// The tables that have lost or gained a column since then, although their names may be the same again.
+    var withOtherColumns: BytewiseSet = []
 
     struct SubscribedTable {
         var table: CommittedChanges.Table
@@ -65,7 +67,7 @@ final class ChangeRecorder {
 
     func subscribe(_ tables: [SubscribedTable], revision: Int) {
         self.revision = revision
-        (isStale, isReshaped) = (false, false)
+        (isStale, isReshaped, withOtherColumns) = (false, false, [])
         subscribed = tables
         sortedNames = tables.indices.sorted { tables[$0].table.name.utf8.lexicographicallyPrecedes(tables[$1].table.name.utf8) }
             .map { (Array(tables[$0].table.name.utf8CString), $0) }
@@ -92,7 +94,7 @@ final class ChangeRecorder {
         // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
         var names = hasForeignChanges ? subscribed.map(\.table.name) : changes.entries.map { changes.tables[$0.table].name }
-        if isReshaped { names += try reshapedTables(catalog, connection) }
+        if isReshaped { names += try reshapedTables(catalog, connection) + withOtherColumns.sorted() }
         kept.incomplete = BytewiseSet(names + changes.incomplete).sorted()
         return kept
     }

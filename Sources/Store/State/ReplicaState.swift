@@ -98,13 +98,12 @@ final class ReplicaState {
         hasNewSchema = true
         context.recorder?.isReshaped = true
         if let recorder = context.recorder, previous.isShared {
-            // A name that passes to another table or column changes all of its rows at once.
-            let replaced = previous.tables.filter { old in
-                guard unchanged[old.id] == nil else { return false }
-                guard let new = catalog.table(named: old.name), new.id == old.id else { return true }
-                return new.columns.contains { column in old.columns.contains { $0.name === column.name && $0.wireID != column.wireID } }
+            // A name that passes to another table changes all of its rows at once.
+            let changed = previous.tables.filter { unchanged[$0.id] == nil }
+            recorder.noteIncomplete(tables: BytewiseSet(changed.filter { catalog.table(named: $0.name)?.id != $0.id }.map(\.name)))
+            for old in changed where catalog.table(named: old.name)?.columns.map(\.wireID) != old.columns.map(\.wireID) {
+                recorder.withOtherColumns.insert(old.name)
             }
-            recorder.noteIncomplete(tables: BytewiseSet(replaced.map(\.name)))
         }
         context.schemaChanged(catalog)
         tally?.setCatalog(catalog)

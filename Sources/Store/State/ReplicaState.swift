@@ -99,9 +99,9 @@ final class ReplicaState {
         context.recorder?.isReshaped = true
         if let recorder = context.recorder, previous.isShared {
             // A name that passes to another table changes all of its rows at once.
-            let changed = previous.tables.filter { unchanged[$0.id] == nil }
-            recorder.noteIncomplete(tables: BytewiseSet(changed.filter { catalog.table(named: $0.name)?.id != $0.id }.map(\.name)))
-            for old in changed where catalog.table(named: old.name)?.columns.map(\.wireID) != old.columns.map(\.wireID) {
+            let altered = previous.tables.filter { unchanged[$0.id] == nil }
+            recorder.noteIncomplete(tables: BytewiseSet(altered.filter { catalog.table(named: $0.name)?.id != $0.id }.map(\.name)))
+            for old in altered where catalog.table(named: old.name)?.columns.map(\.wireID) != old.columns.map(\.wireID) {
                 recorder.withOtherColumns.insert(old.name)
             }
         }

@@ -37,6 +37,7 @@ package final class ControllerSet: ControllerContext {
         health = HealthController(settings.health)
         var controllers: [any Controller] = [
             availability, register, schema, dropPurge, table, NodeStateController(), TombstoneController(), health,
+            WaitingUpdateController(environment),
         ]
         denials = environment.denials.map { DenialController($0, chain: environment.certificateKeys) }
         // Only this one precedes the view, which depends on whether this host was removed.

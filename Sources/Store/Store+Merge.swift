@@ -12,9 +12,13 @@ extension Store {
         let group = replica.unknownPart(of: offered)
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
-        var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && backlog.deferred.versions > 0)
+        backlog.waitingUpdates?.tidy(hasDeferredVersions: waitingVersions > 0)
+        let isWhole = !group.required.isEmpty
+        var batch = ApplyBatch(backlog, usesSavepoints: isWhole && waitingVersions > 0, source: isWhole ? .group : .partOfGroup)
         do throws(StoreError) {
-            return try merge(group, without: excluded, &batch)
+            let reply = try merge(group, without: excluded, &batch)
+            if !batch.refused.isEmpty { notePendingRows(of: group) }
+            return reply
         } catch {
             guard batch.suggestedRetry == .withIndependentChunks else { throw error }
         }
@@ -23,7 +27,13 @@ extension Store {
         if !batch.deferred.isEmpty || backlog.deferred.versions > 0 { replica.schemaWork.hasWithheld = true }
         batch = ApplyBatch(backlog, usesSavepoints: false)
         if !harmless.isEmpty { _ = try merge(VersionGroup(chunks: harmless, empties: []), without: [], &batch) }
+        notePendingRows(of: group)
         return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
+    }
+
+    /// Remembers the rows of the withheld and refused chunks, because updates of them have to wait.
+    private func notePendingRows(of group: VersionGroup) {
+        for chunk in group.chunks where !ledger.contains(chunk.id) { backlog.waitingUpdates?.pending.note(chunk, isStored: false, replica) }
     }
 
     private func merge(_ group: VersionGroup, without others: [RefusedChunk], _ batch: inout ApplyBatch) throws(StoreError) -> StoreReply {
@@ -32,7 +42,7 @@ extension Store {
         } catch {
             guard batch.suggestedRetry == .withSavepoints else { throw error }
             // A chunk violates a local constraint. Retry with a savepoint around each version, so that the others are kept.
-            batch = ApplyBatch(backlog, usesSavepoints: true)
+            batch = ApplyBatch(backlog, usesSavepoints: true, source: batch.groupSource)
             return try commit(&batch, group, without: others)
         }
     }
@@ -69,6 +79,7 @@ extension Store {
                 try batch.waiveOverdue(requiredBy: &group, deferredMerger)
             }
             if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
+            try batch.mergeWaitingUpdates(hasEmpties: !empties.isEmpty && !group.required.isEmpty)
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit
@@ -101,6 +112,15 @@ extension Store {
     package var hasWaivedOverdue: Bool { backlog.hasWaivedOverdue }
     /// The number of held values and rows, which the local tables reject. They are retried when the schema or their row changes.
     public var heldValues: Int { catalog.held.values + catalog.held.rows }
+
+    /// The number of updates that wait for their rows' inserts.
+    package var waitingUpdates: Int { catalog.held.waiting }
+
+    /// Lets `upkeep` merge the waiting updates whose inserts are lost. Call it once a second while there are any.
+    package func reviewWaitingUpdates(expecting expected: ExpectedVersions) {
+        guard backlog.waitingUpdates?.review(expected) == true, replica.schemaWork.held == nil else { return }
+        replica.schemaWork.held = HeldCursor(hasOnlyWaiting: true)
+    }
 
     var deferredMerger: DeferredVersionMerger<Store> { DeferredVersionMerger(backlog, self) }
 }

@@ -51,7 +51,8 @@ extension Store {
             done.update.mayAcceptRefused = true
             (replica.schemaWork.hasRefused, replica.schemaWork.hasWithheld, replica.schemaWork.mayTakeRefused) = (false, false, false)
         }
-        if heldValues == 0, replica.schemaWork.held?.isThorough == false { replica.schemaWork.held = nil }
+        if heldValues + waitingUpdates == 0, replica.schemaWork.held?.isThorough == false { replica.schemaWork.held = nil }
+        backlog.waitingUpdates?.tidy(hasDeferredVersions: waitingVersions > 0)
         done.hasMore = needsUpkeep
         return done
     }
@@ -82,7 +83,7 @@ extension Store {
             createBuiltInTables(forRemote: backlog.deferralReasons.missingTables)
             return changes
         case .held:
-            guard let cursor = replica.schemaWork.held, heldValues > 0 || cursor.isThorough else { return nil }
+            guard let cursor = replica.schemaWork.held, heldValues + waitingUpdates > 0 || cursor.isThorough else { return nil }
             replica.schemaWork.held = try HeldValueRetrier(replica: replica).retryHeld(cursor, backlog, self)
         case .rebuild:
             guard !replica.shared.rebuilding.isEmpty, !isTakingSharedSnapshot else { return nil }

@@ -20,7 +20,7 @@ struct StoreHarness {
 
     func store(
         _ number: Int = 1, schema: String? = nil, chunkBytes: Int = 16_384, identity: ActorID? = nil, unfolded: Int = 16_384,
-        retention: Duration? = nil
+        retention: Duration? = nil, configure: (inout StoreOptions) -> Void = { _ in }
     ) throws -> Store {
         var options = StoreOptions()
         options.simulated = true
@@ -30,6 +30,7 @@ struct StoreHarness {
         options.tombstoneRetention = retention
         let clock = clock
         options.wallClock = { clock.nanoseconds }
+        configure(&options)
         let store = try Store(.memory(name: "\(name)-\(number)"), options: options)
         if let schema { _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema)]) }
         return store

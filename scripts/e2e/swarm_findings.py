@@ -10,10 +10,7 @@ import subprocess
 
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
-KNOWN_FAULTS = {
-    "catalog-behind-backlog": 3307, "indirect-host-unknown": 3297,
-    "row-before-insert": 52, "audit-blocked": 170, "isolation-outlasts-loss": 2516,
-}
+KNOWN_FAULTS = {"audit-blocked": 170, "isolation-outlasts-loss": 2516}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 835),
@@ -57,6 +54,7 @@ HOST_MUTANTS = {
     "tables-applied-apart": ("dead instances are not served", 4),
     "unseen-writes-ignored": ("migrations keep or report writes", 835),
     "unsynced-rows-read": ("no write is seen before its sync", 2),
+    "updates-create-rows": ("reads show written values", 52),
     "writes-at-once": ("first writes wait for peers", 802),
 }
 

@@ -74,6 +74,48 @@ def test_catching_up(workspace: Workspace) -> None:
         wait_until(lambda: status(second)["problems"] == [], 30, "the problems have ended")
 
 
+def test_update_during_rollout(workspace: Workspace) -> None:
+    """A host that defers an insert for an added column shows no row for its update, and applies the update's other rows."""
+    schema = COMMON.replace("DEFAULT 0", "DEFAULT 0, seen INTEGER DEFAULT 0")
+    wider = schema.replace("seen INTEGER DEFAULT 0", "seen INTEGER DEFAULT 0, zone TEXT NOT NULL DEFAULT ''")
+    first, second = workspace.cluster(2, schema=schema)
+    write(first, "INSERT INTO svc (id, port) VALUES (1, 80)", options="wait=1&wait_timeout=30")
+    give_schema(first, wider)
+    write(first, "INSERT INTO svc (id, port) VALUES (2, 8080)")
+    write(first, "UPDATE svc SET seen = 4", options="wait=1&wait_timeout=30")
+    second.kill()
+    second.start()
+    update = write(first, "UPDATE svc SET seen = 5")
+    after = f"{update['actor_id'].replace('-', '')}:{update['version']}"
+    check_equal(read_status(second, after, timeout=25), 200, "a read after the update")
+    check_equal(second.client().query("SELECT port, seen FROM svc"), [[80, 5]], "the rows during the rollout")
+    write(second, "DELETE FROM svc WHERE port = 0 OR seen < 5")
+
+    give_schema(second, wider)
+    wait_until(lambda: status(second)["waiting_for_schema"] == 0, 30, "the insert is applied")
+    for agent in (first, second):
+        check_equal(agent.client().query("SELECT port, seen FROM svc ORDER BY id"), [[80, 5], [8080, 5]], f"the rows of {agent.name}")
+
+
+def test_catalog_beside_mixed_transaction(workspace: Workspace) -> None:
+    """A host has missed a transaction on the catalog and on a paused table. It gets the catalog's other changes all the same."""
+    first = Finder(workspace, "one", schema=COMMON).start().find()
+    second = Finder(workspace, "two", [first], schema=COMMON).start().find()
+    workspace.wait_for_members([first, second])
+    first.cli("table", "pause", "accounts", "--wait", "30")
+    second.terminate(30)
+    put(first, "agent/service/register", {"Name": "web", "Port": 81, "Check": {"CheckID": "n", "TTL": "10m"}})
+    put(first, "agent/check/pass/n")
+    write(first, "INSERT INTO consul_kv (key, value) VALUES ('deploy', '1')", "INSERT INTO accounts VALUES (1, 1)")
+    # Without a restart, the first host would repeat its broadcasts.
+    first.terminate(30)
+    first.start()
+    second.start()
+    query = "SELECT s.port, c.status FROM consul_services AS s JOIN consul_checks AS c ON c.service_id = s.id"
+    wait_until(lambda: second.client().query(query) == [[81, "passing"]], 30, "the service has arrived")
+    check_equal(second.client().query("SELECT key FROM consul_kv"), [], "the keys during the pause")
+
+
 def test_catalog_during_rollout(workspace: Workspace) -> None:
     """A host that returns during a rollout has the current services and keys, although it withholds other transactions."""
     first = Finder(workspace, "one", schema=COMMON).start().find()

@@ -12,7 +12,7 @@ extension ConsulRequest.Refusal {
 /// Tells clients when the node's answers cannot be trusted. Patina has no leader, so "the leader" stands for the rest of the cluster.
 extension ConsulHandler {
     /// Whether a request must fail because the node has never synced. The routes of the local agent depend on no other host.
-    func mustAwaitSync(_ path: String) -> Bool { !reader.catalogue.availability.mayAnswer && !path.hasPrefix("/v1/agent/") }
+    func mustAwaitSync(_ path: String) -> Bool { !reader.catalogue.availability.mayServeCatalog && !path.hasPrefix("/v1/agent/") }
 
     /// How long the node has been out of contact with its cluster; nil while it is in contact.
     var silence: Duration? { reader.catalogue.availability.lastContact.map { max(.milliseconds(1), Instant.now - $0) } }

@@ -66,7 +66,7 @@ extension ConsulHandler {
 
     private func respond(to read: KeyRead, _ exchange: Exchange) {
         // The node may have moved to another cluster while the query was blocked.
-        guard reader.catalogue.availability.mayAnswer else { return exchange.respond(noLeaderResponse) }
+        guard reader.catalogue.availability.mayServeCatalog else { return exchange.respond(noLeaderResponse) }
         if let listing = keys.promptListing(of: read.topic), let response = shortResponse(to: read, listing) {
             return exchange.respond(response)
         }

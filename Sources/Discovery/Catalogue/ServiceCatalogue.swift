@@ -77,7 +77,7 @@ public final class ServiceCatalogue: Sendable {
     package static func initialIndex(at now: Int64, seed: UInt64) -> UInt64 { UInt64(max(1, now)) * 1_000 + seed % 100_000 }
 
     /// Whether the catalog can answer for the whole cluster: it is loaded, and the node has synced.
-    package var isServing: Bool { isLoaded && availability.mayAnswer }
+    package var isServing: Bool { isLoaded && availability.mayServeCatalog }
 
     /// Whether the tables have been loaded. No query can be answered before that.
     public var isLoaded: Bool { contents.withLock { $0.isLoaded } }

@@ -20,7 +20,7 @@ package struct InstanceRows: ServiceInstanceSource {
 
     package func rows(of service: String?, tag: String?, mayWait: Bool) throws(StoreError) -> [[Value]] {
         // A catalog that loads on demand must not start earlier, because the node would not wait for it.
-        guard catalogue.availability.mayAnswer else {
+        guard catalogue.availability.mayServeCatalog else {
             throw .rowsUnavailable("this node has not synced with its cluster yet: try again later")
         }
         if !catalogue.isLoaded { load(mayWait) }

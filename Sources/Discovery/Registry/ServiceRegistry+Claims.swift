@@ -15,7 +15,8 @@ extension ServiceRegistry {
     /// A failure is not the caller's, because each round tries again.
     func claim(_ names: [String]) async {
         // Before the node has caught up, it may know neither the older members nor the existing claims.
-        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.mayRepair, await !hasOlderMembers()
+        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.mayRepairCatalog,
+            await !hasOlderMembers()
         else { return }
         do throws(RegistryError) {
             let missing = Set(names).subtracting(try await claimedNames()).sorted()

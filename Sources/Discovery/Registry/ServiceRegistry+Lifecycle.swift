@@ -47,7 +47,7 @@ extension ServiceRegistry {
         await reconcileRows()
         await confirmMaintenance()
         await markUnregistered(isDue: hasNamesakes == true)
-        await reconcileDetails(knowsMembers: backend.availability.current.mayRepair)
+        await reconcileDetails(knowsMembers: backend.availability.current.mayRepairCatalog)
         await claimAgentNames()
         await removeForgottenHosts()
     }

@@ -22,7 +22,7 @@ extension ServiceRegistry {
 
     /// Confirms or drops the copies that an earlier process left in the journal. Call after `reconcileRows`.
     func confirmMaintenance() async {
-        guard !isEnding, backend.availability.current.mayRepair else { return }
+        guard !isEnding, backend.availability.current.mayRepairCatalog else { return }
         // The mode has ended if its row is gone, unless the services' rows are gone too, as after a prune. `?4`: the host has no services.
         let query = """
             SELECT (?4 OR EXISTS (SELECT 1 FROM consul_services WHERE node = ?1 AND ?2 IN ('', id)))

@@ -35,7 +35,7 @@ extension ServiceRegistry {
     /// Deletes the rows under previous names, and checks whether another host uses the current name.
     func checkHostNames() async {
         // The member list is incomplete before that.
-        guard !isEnding, backend.availability.current.mayRepair else { return }
+        guard !isEnding, backend.availability.current.mayRepairCatalog else { return }
         do {
             try await carryMaintenance()
             for name in journal.hosts where name != rows.host {

@@ -38,7 +38,7 @@ extension ServiceRegistry {
     /// Call after `checkHostNames`, which looks for namesakes.
     func reconcileOwnNode() async {
         // Before the node has caught up, its copy of the row may be old.
-        guard !isEnding, backend.availability.current.mayRepair, !ownNode.isEmpty || !journal.nodeRows.isEmpty else { return }
+        guard !isEnding, backend.availability.current.mayRepairCatalog, !ownNode.isEmpty || !journal.nodeRows.isEmpty else { return }
         await enter(Self.ownNodeLock)
         defer { leave(Self.ownNodeLock) }
         do throws(RegistryError) {

@@ -50,7 +50,7 @@ extension ServiceRegistry {
         do {
             if !isEmpty { _ = try await ServiceTables.provide(backend) }
             var wrong = try await differences(keepingStrays: keepingStrays)
-            if !wrong.isEmpty, !backend.availability.current.mayRepair {
+            if !wrong.isEmpty, !backend.availability.current.mayRepairCatalog {
                 // A new or restored host delays its writes while it catches up. This empty write waits out that delay, so that the second
                 // comparison sees the results that have arrived meanwhile.
                 _ = try await backend.transact([Statement("DELETE FROM consul_checks WHERE false")])

@@ -27,7 +27,7 @@ extension ServiceRegistry {
 
     /// Settles the rows of a predecessor that arrive after `prepare`, as they do if this host has first synced with other new hosts.
     func settleLateRows() async {
-        guard !isEnding, !hasLiveNamesake, backend.availability.current.mayRepair else { return }
+        guard !isEnding, !hasLiveNamesake, backend.availability.current.mayRepairCatalog else { return }
         let older = "node = ?1 AND source = 'patina' AND updated_at < ?2"
         let query = "SELECT id, NULL FROM consul_services WHERE \(older) UNION ALL SELECT service_id, id FROM consul_checks WHERE \(older)"
         let hasStrays = try? await select(query, [.text(rows.host), .integer(startedAt)]).contains { row in
@@ -45,7 +45,7 @@ extension ServiceRegistry {
     ///
     /// - Parameter isDue: if false, checks are only removed.
     func markUnregistered(isDue: Bool) async {
-        guard !isEnding, backend.availability.current.mayRepair else { return }
+        guard !isEnding, backend.availability.current.mayRepairCatalog else { return }
         let query = Statement(
             """
             SELECT id, 1, name FROM consul_services WHERE node = ?1 AND source = 'patina'

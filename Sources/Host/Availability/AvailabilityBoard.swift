@@ -18,6 +18,7 @@ package final class AvailabilityBoard: Sendable {
 
     /// Cheaper than `current`, for checks on every request.
     package var mayAnswer: Bool { state.withLock { $0.value.mayAnswer } }
+    package var mayServeCatalog: Bool { state.withLock { $0.value.mayServeCatalog } }
     package var mayAnswerEmpty: Bool { state.withLock { $0.value.mayAnswerEmpty } }
     package var lastContact: Instant? { state.withLock { $0.value.lastContact } }
 

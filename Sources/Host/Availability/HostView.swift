@@ -45,6 +45,8 @@ package struct HostView: Hashable, Sendable {
     }
 
     package var phase = Phase.current
+    /// The phase as far as services and keys are concerned, while the built-in tables are ahead of the others.
+    package var catalogPhase: Phase?
     package var evidence = Evidence.witness
     package var wait = Wait.nothing
     /// The host has no witness, and some permanent host may know more than the peers that it has met.
@@ -70,7 +72,9 @@ package struct HostView: Hashable, Sendable {
 
     package init() {}
 
-    private var permissions: Permissions {
+    private var permissions: Permissions { Self.permissions(in: phase) }
+
+    private static func permissions(in phase: Phase) -> Permissions {
         switch phase {
         case .catchingUp, .gaveUp: [.write]
         case .loading, .outOfDate: [.write, .repair]
@@ -82,10 +86,14 @@ package struct HostView: Hashable, Sendable {
 
     /// Accept an application's writes, once `wait` allows it.
     package var mayWrite: Bool { permissions.contains(.write) }
-    /// Take its tables for the cluster's, and correct them: its own services, missing denials, the seed of a shared schema.
+    /// Take its tables for the cluster's, and correct them: missing denials, the seed of a shared schema.
     package var mayRepair: Bool { permissions.contains(.repair) }
+    /// The same for the rows of its own services.
+    package var mayRepairCatalog: Bool { Self.permissions(in: catalogPhase ?? phase).contains(.repair) }
+    /// Answer questions about services and keys at all.
+    package var mayServeCatalog: Bool { mayAnswer || catalogPhase != nil && catalogPhase != .loading }
     /// Say that a service or a key does not exist.
-    package var mayAnswerEmpty: Bool { permissions.contains(.answerEmpty) }
+    package var mayAnswerEmpty: Bool { Self.permissions(in: catalogPhase ?? phase).contains(.answerEmpty) }
     /// Issue a certificate for a new key.
     package var mayAdmit: Bool { permissions.contains(.admit) && !awaitsWitness }
     /// Purge keys and dropped tables, and delete the rows of forgotten hosts.

@@ -30,7 +30,7 @@ struct ReadinessTracker: Sendable {
         var isSchemaChangeLost = false
     }
 
-    private enum Preparation { case alone, withPeers, obsolete }
+    private enum Preparation { case catalog, alone, withPeers, obsolete }
 
     private let isStrict: Bool
     /// The previous run knew other members.
@@ -51,6 +51,9 @@ struct ReadinessTracker: Sendable {
     private(set) var mark: SyncMark
     /// The node has received its peers' versions, or has stopped waiting for peers.
     private(set) var isCurrent = false
+    /// The built-in tables have caught up ahead of the others, and a preparation has finished since.
+    private(set) var isCatalogCurrent = false
+    private(set) var isCatalogPrepared = false
     /// A preparation has finished since the node joined this cluster.
     private(set) var isPrepared = false
     /// A preparation has finished after the node received its peers' versions.
@@ -109,10 +112,13 @@ struct ReadinessTracker: Sendable {
     /// The protocol has stored everything that the peers had.
     mutating func caughtUp(now: Instant) { (hasMetPeers, isCurrent, dueSince) = (true, true, now) }
 
+    mutating func builtInsCaughtUp(now: Instant) { if !isCurrent, !isCatalogCurrent { (isCatalogCurrent, dueSince) = (true, now) } }
+
     /// The node has moved to another cluster, with which it has not synced.
     mutating func move(to cluster: UInt16, now: Instant) {
         (self.cluster, mark, startedAt) = (cluster, .never, now)
         (hasMetPeers, isCurrent, isPrepared, isPreparedWithPeers, dueSince) = (false, false, false, false, nil)
+        (isCatalogCurrent, isCatalogPrepared) = (false, false)
         if preparation != nil { preparation = .obsolete }
     }
 
@@ -126,12 +132,16 @@ struct ReadinessTracker: Sendable {
         let isApplied = (facts.deferredVersions == 0 || hasGivenUp) && !facts.withholdsRows
         if isPrepared, !facts.awaitsSchema, isApplied || !isStrict || isStandalone { isReady = true }
         guard let dueSince, preparation == nil, facts.areMembersListed || now - dueSince >= Self.namesTimeout else { return false }
-        (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : .alone)
+        (self.dueSince, preparation) = (nil, hasMetPeers ? .withPeers : isCurrent ? .alone : .catalog)
         return true
     }
 
     mutating func prepared() {
         guard let finished = preparation.take(), finished != .obsolete else { return }
+        guard finished != .catalog else {
+            isCatalogPrepared = true
+            return
+        }
         isPrepared = true
         if finished == .withPeers {
             (mark, isPreparedWithPeers) = (.cluster(cluster), true)

@@ -19,6 +19,7 @@ package enum HostMutant: String, Hashable, Sendable {
     case unseenWritesIgnored = "unseen-writes-ignored"
     case lagIgnored = "lag-ignored"
     case builtInsQueued = "built-ins-queued"
+    case updatesCreateRows = "updates-create-rows"
     case archivesTrusted = "archives-trusted"
     case rebuildsPostponed = "rebuilds-postponed"
     case publishedBeforeSync = "published-before-sync"

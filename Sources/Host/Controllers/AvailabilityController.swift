@@ -81,6 +81,9 @@ package final class AvailabilityController: Controller {
         case .notified(.caughtUp):
             evidence.sampled()
             members.roster.caughtUp(now: now)
+        case .notified(.builtInsCaughtUp):
+            readiness.builtInsCaughtUp(now: now)
+            delay.shorten(to: .applicationWrites)
         case .notified(.removal(.removedFromCluster)): break
         case .schemaChanged: if readiness.isReady { return }
         case .prepared:
@@ -268,7 +271,7 @@ package final class AvailabilityController: Controller {
         new.removal = context.ownRemoval
         new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
 
-        new.knowsMembers = members.hadMembers || readiness.isPrepared
+        new.knowsMembers = members.hadMembers || readiness.isPrepared || readiness.isCatalogPrepared
         // No doubt is lifted while readers still see the old rows.
         new.doubtsMembers =
             isolation.isInDoubt || members.roster.hasUnheard || !(new.knowsMembers || readiness.isStandalone)
@@ -291,6 +294,9 @@ package final class AvailabilityController: Controller {
             } else {
                 new.lastContact != nil || isolation.isInMinority ? .cutOff : .current
             }
+        if readiness.isCatalogCurrent, !readiness.isPrepared, new.removal == nil {
+            new.catalogPhase = !readiness.isCatalogPrepared ? .loading : merges.isBehind ? .outOfDate : .alone
+        }
         return new
     }
 
@@ -302,7 +308,7 @@ package final class AvailabilityController: Controller {
 
     private func standingFacts(in context: any ControllerContext) -> StandingTracker.Facts {
         StandingTracker.Facts(
-            isWatching: readiness.isPrepared, lostMembers: members.isolation.lostMembers,
+            isWatching: readiness.isPrepared || readiness.isCatalogPrepared, lostMembers: members.isolation.lostMembers,
             servesLastKnown: members.isolation.servesLastKnown(now: context.now),
             isSilent: members.roster.expected > 0 && context.now - (context.heardAt ?? startedAt) >= StandingTracker.patience)
     }

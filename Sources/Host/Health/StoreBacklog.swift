@@ -7,6 +7,8 @@ package struct StoreBacklog: Equatable, Sendable {
     package var waitingReason: String?
     /// The number of held values and rows, which the tables cannot store as written.
     package var heldValues = 0
+    /// The number of updates that wait for their rows' inserts.
+    package var waitingUpdates = 0
     /// One for each table that is paused or resuming.
     var pauses: [Symptom] = []
 }
@@ -18,7 +20,7 @@ extension StoreBacklog {
     package init(of store: Store, paused: (tables: [TableReplication], waitingVersions: Int)?) {
         self.init(
             waitingVersions: store.waitingVersions - (paused?.waitingVersions ?? 0), waitingReason: store.waitingReason,
-            heldValues: store.heldValues)
+            heldValues: store.heldValues, waitingUpdates: store.waitingUpdates)
         for table in paused?.tables ?? [] where table.state != .flowing {
             if let problem = table.problem { pauses.append(Symptom(.other, problem, about: "table \(table.name)")) }
         }

@@ -29,6 +29,7 @@ package struct HostSettings: Sendable {
     package var storeOptions: StoreOptions {
         var options = store
         (options.limits, options.awaitsCatchUp, options.remembersCluster) = (limits, true, runsControllers)
+        options.updatesAwaitInserts = runsControllers && mutant != .updatesCreateRows
         options.skipsNumbersAtStart = mutant != .filesTrusted
         options.sharedSchema.mutant = mutant.flatMap { SharedSchemaOptions.Mutant(rawValue: $0.rawValue) }
         return options

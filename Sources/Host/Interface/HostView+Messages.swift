@@ -23,6 +23,7 @@ extension HostView {
         let wasComplete = old.isComplete && old.evidence != .noPeers
         let lines: [(applies: Bool, level: HostOutput.Level, text: String)] = [
             (old.mayAnswer && !mayAnswer, .info, "not synced with this cluster yet: \(Self.unsyncedEffect)"),
+            (mayServeCatalog && !old.mayServeCatalog && !mayAnswer, .info, "serving services and keys while the other tables catch up"),
             (isComplete && !wasComplete && evidence != .noPeers, .info, "caught up with the cluster"),
             (isReady && !old.isReady && !hasCaughtUp, .info, "no other member was found; continuing with the local data"),
         ]

@@ -71,6 +71,8 @@ package struct HostEnvironment {
     package var memberDetails: MemberDetails
     /// The number of versions that are deferred until the schema accepts them, as of the writer's last turn.
     package var deferredVersions: () -> Int
+    /// The same for the updates that wait for their rows' inserts.
+    package var waitingUpdates: () -> Int = { 0 }
     /// A peer that refuses this host's certificate as revoked.
     package var refusingPeer: () -> Address? = { nil }
     /// Nil if the host has no denial file.

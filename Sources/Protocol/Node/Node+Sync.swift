@@ -13,6 +13,13 @@ extension Node {
         return isLevel && (!hasAbsentMembers || ledger.scattered.allSatisfy { membership.members.member($0) != nil })
     }
 
+    /// The number of versions that the node lacks and can still get, and how many of them its store has withheld or refused.
+    package var expectedVersions: (all: UInt64, seen: UInt64) {
+        let withheld = withheldVersions.reduce(0) { $0 &+ ledger.lacking($1.value, of: $1.key).count }
+        let seen = refusedWrites.reduce(withheld) { $0 &+ $1.versions }
+        return (!sync.catchUp.isEmpty || hasUnfinishedSnapshot ? .max : max(lack.versions, seen), seen)
+    }
+
     /// The bytes that have been received and wait in memory for the rest of a catch-up. They survive broken sessions.
     package var unstoredBytes: Int { sync.catchUp.bytes + sync.partialValues.bytes }
 

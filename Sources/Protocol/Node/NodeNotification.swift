@@ -4,6 +4,8 @@
 package enum NodeNotification: Hashable, Sendable {
     /// The node has every version that its peers knew at some moment since it started. Reported once.
     case caughtUp
+    /// The node is still catching up, but has the versions of built-in tables of a peer that has caught up. It may be repeated.
+    case builtInsCaughtUp
     /// A sync session has completed, and its versions are stored. Only a node with a `SyncStanding` reports this, and before `caughtUp`.
     indirect case level(with: [LevelPeer])
     /// A broadcast with cluster records has arrived. The store may be busy for long before it merges them.
@@ -53,14 +55,21 @@ extension Node {
             notified.levelRevision = sync.caughtUp.revision
             effects.append(notification: .level(with: peers))
         }
-        if !sync.caughtUp.isComplete, isCaughtUpNow {
-            sync.caughtUp.isComplete = true
-            effects.append(notification: .caughtUp)
-        }
+        if !sync.caughtUp.isComplete { appendCatchUp(into: &effects) }
         if membership.clones.hasEvidence { appendCloneResolutions(into: &effects) }
         if notified.audit != (sync.audit.status.findings, sync.audit.status.passes) {
             notified.audit = (sync.audit.status.findings, sync.audit.status.passes)
             effects.append(notification: .audited(sync.audit.status))
+        }
+    }
+
+    private mutating func appendCatchUp(into effects: inout Effects) {
+        if isCaughtUpNow {
+            sync.caughtUp.isComplete = true
+            effects.append(notification: .caughtUp)
+        } else if let versions = sync.builtInsToApply, ledger.hasApplied(versions) {
+            sync.builtInsToApply = nil
+            effects.append(notification: .builtInsCaughtUp)
         }
     }
 

@@ -27,6 +27,7 @@ struct BuiltInSession: Sendable {
     var decoder: FrameDecoder
     private(set) var heardAt: Instant
     private(set) var hasResponded = false
+    var standing: SyncStanding?
     /// The bytes of the server's state so far.
     var stateBytes = 0
     /// The outstanding request; empty until the server's state has arrived.

@@ -23,9 +23,8 @@ extension Sync {
         planBuiltInReview(timer: timer, now: now, into: &outputs)
     }
 
-    /// A new node is not delayed. It lacks everything, and is not ready before it has all tables.
     private func isDelayed(at now: Instant) -> Bool {
-        guard !isNewcomer, standing != .removed else { return false }
+        guard standing != .removed else { return false }
         return !refusals.withheld.isEmpty || !snapshotReceiver.isIdle || !catchUp.isEmpty && now - catchUp.since >= BuiltInCatchUp.interval
             || own.contains { $0.isFetching && now - $0.openedAt >= BuiltInCatchUp.interval }
     }
@@ -61,7 +60,8 @@ extension Sync {
         defer { if isOpen { builtIns?.session = session } }
         guard let frame = try session.decoder.next() else { return false }
         switch (try SyncFrame.read(from: frame), session.asked.isEmpty) {
-        case (nil, _), (.standing, _): break
+        case (nil, _): break
+        case (.standing(let standing), _): session.standing = standing
         case (.equal, true), (.refusal, _): isOpen = false
         case (.state(let part), true):
             session.stateBytes += frame.remaining
@@ -105,7 +105,7 @@ extension Sync {
         return true
     }
 
-    /// Only versions of built-in tables can have overwritten such versions, so the group requires no others.
+    /// The group never requires a version that wrote other tables.
     private mutating func submitBuiltIns(of session: BuiltInSession, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         let (content, ledger) = (session.content, context.ledger)
         let fetched = content.versions.all
@@ -115,13 +115,13 @@ extension Sync {
         builtIns?.passedOver = passedOver
         builtIns?.submitted = fetched
         builtIns?.notBefore = now + (isRepeated ? BuiltInCatchUp.blockedPause : BuiltInCatchUp.interval)
+        if session.standing == .current, !caughtUp.isComplete { builtInsToApply = fetched }
         guard !content.isEmpty else { return }
         let omitsCells = !content.empties.isEmpty || content.chunks.contains { $0.ties == .reduced }
         if omitsCells, ledger.hasApplied(session.mixed), session.unexamined(ledger).isEmpty {
             return submit(CatchUp.Release(content: content, required: fetched), now: now, context: context, into: &outputs)
         }
-        // Chunks that have all their cells are as good as broadcasts. The others lack what overwrote them.
-        let whole = content.chunks.filter { $0.ties != .reduced }.map { Chunk(id: $0.id, timestamp: $0.timestamp, body: $0.body) }
-        outputs.append(.arrivedTogether(VersionGroup(chunks: whole, empties: [])))
+        // The versions that were left out may have overwritten cells. The store then hides only the rows that lack some.
+        outputs.append(.arrivedTogether(VersionGroup(chunks: content.chunks, empties: content.empties)))
     }
 }

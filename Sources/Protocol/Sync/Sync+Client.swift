@@ -99,8 +99,10 @@ extension Sync {
             catchUp.hold(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: .shared), from: own[index].id, now: now)
         } else if chunk.ties == .none || catchUp.isOverflown || chunk.ties == .shared && ControlTable.isUrgent(chunk.body) {
             arrived.insert(chunk.id)
-            // Drop the chunk's ties: it is merged alone, so its refusal must not affect the rest of its batch.
-            outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body)))
+            // The chunk is merged alone, so its refusal must not affect the rest of its batch, as that of a reduced one would. After an
+            // overflow it stays shared, because most rows of the transfer would otherwise wait for their inserts.
+            let isShared = builtIns != nil && chunk.ties != .none && ControlTable.changed(by: chunk.body) == nil
+            outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: isShared ? .shared : .none)))
         } else {
             catchUp.hold(chunk, from: own[index].id, now: now)
         }

@@ -18,8 +18,7 @@ extension Sync {
             || isNewcomer && id.version > configuration.rangeVersions + (ledger[id.actor]?.contiguous ?? 0)
         // A revocation must not wait for the end of the catch-up.
         guard ControlTable.changed(by: chunk.body) != .clusterRecords else { return false }
-        // A new node has none of the rows that such a chunk may update.
-        if builtIns != nil, !isNewcomer, BuiltInTableNames.areAll(in: chunk.body) { return false }
+        if builtIns != nil, BuiltInTableNames.areAll(in: chunk.body) { return false }
         let thrown = PauseSwitches.thrown(by: chunk.body)
         if thrown == .pause { snapshotReceiver.tableWasPaused() }
         // A pause must apply to the versions being caught up on, so it is never held. A resume stays with the held chunks, because they may

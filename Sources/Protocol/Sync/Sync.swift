@@ -113,6 +113,8 @@ public struct Sync {
     var pulled: [ActorID: IntervalSet] = [:]
     /// The node started with an empty ledger and has not caught up with any peer yet.
     var isNewcomer: Bool
+    /// What the node needs to have caught up on the built-in tables, ahead of the others. Nil if that is unknown, or was reported.
+    var builtInsToApply: VersionSets?
     /// Which peers have shown that they have nothing more.
     var caughtUp: CaughtUpTracker
     var nextNumber: UInt64 = 0

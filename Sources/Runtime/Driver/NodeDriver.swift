@@ -104,6 +104,7 @@ final class NodeDriver: @unchecked Sendable {
         var environment = HostEnvironment(isFirst: isFirst, memberDetails: notes) { [writer = start.writer] in
             writer.backlog.waitingVersions
         }
+        environment.waitingUpdates = { [writer = start.writer] in writer.backlog.waitingUpdates }
         environment.hasAppliedFiles = start.hasAppliedFiles
         environment.refusingPeer = { [unowned self] in endpoint?.trust.revokedBy.first }
         environment.denials = start.denials
@@ -374,6 +375,7 @@ final class NodeDriver: @unchecked Sendable {
         case .audited: if monitor?.auditLog.isBehind == true { repeatAuditLater() }
         case .caughtUp: monitor?.catchUpFilter.beginCounting(at: now)
         case .clusterIdentityChanged, .removal, .otherClusterCalled, .foreignNodeSeen, .snapshot, .lease, .level, .recordsArrived: break
+        case .builtInsCaughtUp: break
         }
     }
 

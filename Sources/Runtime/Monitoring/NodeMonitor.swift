@@ -94,7 +94,7 @@ struct NodeMonitor {
                 "another process has this node's actor ID: the machine or its database was cloned",
                 metadata: ["address": "\(address)", "actor": "\(actor)", "consequence": "\(loser) takes a new actor ID"])
         case .snapshot(let news): snapshots.observe(news, now: now, logger)
-        case .caughtUp, .absentVersionsChanged, .removal, .handedOver, .position, .lease, .level, .recordsArrived: break
+        case .caughtUp, .builtInsCaughtUp, .absentVersionsChanged, .removal, .handedOver, .position, .lease, .level, .recordsArrived: break
         }
     }
 

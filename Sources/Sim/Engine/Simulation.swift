@@ -293,6 +293,7 @@ public final class Simulation {
             referee.metrics.caughtUp(host.index)
             agents?.availability.caughtUp(host)
         case .otherClusterCalled, .foreignNodeSeen, .audited, .absentVersionsChanged, .position, .lease, .level, .recordsArrived: break
+        case .builtInsCaughtUp: break
         }
     }
 

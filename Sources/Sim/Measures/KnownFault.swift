@@ -2,11 +2,8 @@
 ///
 /// Each case is recognised where its check fails, by a condition that is as narrow as possible. Delete it with its fix.
 package enum KnownFault: String, CaseIterable, Sendable {
-    case catalogBehindBacklog = "catalog-behind-backlog"
-    case indirectHostUnknown = "indirect-host-unknown"
     case isolationNoticedLate = "isolation-noticed-late"
     case silentCatchUp = "silent-catch-up"
-    case rowBeforeInsert = "row-before-insert"
     case resumptionMissed = "resumption-missed"
     case auditBlocked = "audit-blocked"
     case isolationOutlastsLoss = "isolation-outlasts-loss"

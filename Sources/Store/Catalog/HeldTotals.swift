@@ -7,10 +7,25 @@ struct HeldTotals: Hashable {
     var rows = 0
     /// The size of the values and the rows together.
     var bytes = 0
+    /// The changes that wait for their rows' inserts, which have limits of their own and are not counted above.
+    var waiting = 0
+    var waitingBytes = 0
+
+    /// The reason that is stored with a waiting change.
+    static let waitingReason = "it updates a row whose insert has not been applied"
 
     /// The limits on held values and rows. A version that would exceed them is refused, and sync fetches it again later.
     static let limit = 65_536
     static let byteLimit = 64 << 20
+
+    /// Adds a held row, or removes one if `sign` is -1.
+    mutating func countRow(bytes size: Int, isWaiting: Bool, sign: Int) {
+        if isWaiting {
+            (waiting, waitingBytes) = (waiting + sign, waitingBytes + sign * size)
+        } else {
+            (rows, bytes) = (rows + sign, bytes + sign * size)
+        }
+    }
 
     mutating func add(_ other: HeldTotals) {
         values += other.values
@@ -27,13 +42,17 @@ struct HeldTotals: Hashable {
     static func read(_ connection: Connection) throws(StoreError) -> HeldTotals {
         let counts = try connection.statement(
             """
-            SELECT count(*), coalesce(sum(bytes), 0), (SELECT count(*) FROM __patina_held_rows),
-                (SELECT coalesce(sum(bytes), 0) FROM __patina_held_rows) FROM __patina_held WHERE reason IS NOT NULL
+            SELECT * FROM (SELECT count(*), coalesce(sum(bytes), 0) FROM __patina_held WHERE reason IS NOT NULL),
+                (SELECT count(*), coalesce(sum(bytes), 0), coalesce(sum(reason = ?1), 0), coalesce(sum(bytes * (reason = ?1)), 0)
+                FROM __patina_held_rows)
             """)
         defer { counts.reset() }
+        try counts.bind(1, text: waitingReason)
         guard try counts.step() else { return HeldTotals() }
+        let (waiting, waitingBytes) = (Int(counts.integer(4)), Int(counts.integer(5)))
         return HeldTotals(
-            values: Int(counts.integer(0)), rows: Int(counts.integer(2)), bytes: Int(counts.integer(1) + counts.integer(3)))
+            values: Int(counts.integer(0)), rows: Int(counts.integer(2)) - waiting,
+            bytes: Int(counts.integer(1) + counts.integer(3)) - waitingBytes, waiting: waiting, waitingBytes: waitingBytes)
     }
 }
 

@@ -1,9 +1,9 @@
 import PatinaCore
 
 /// Stores held rows: changes to rows that cannot exist here, because the table cannot store the key or rejects the row even with default
-/// values.
+/// values, and updates that wait for their row's insert.
 ///
-/// Each change is kept unchanged in `__patina_held_rows`. It is served with its version, and merged once the schema allows it.
+/// Each change is kept unchanged in `__patina_held_rows`. It is served with its version, and merged as soon as that is possible.
 struct HeldRows {
     let clocks: ClockTables
 
@@ -16,6 +16,8 @@ struct HeldRows {
         /// The lowest of its sequence numbers.
         let sequence: UInt64
         let changeset: Changeset
+        /// It waits for its row's insert.
+        let isWaiting: Bool
 
         var change: RowChange { changeset.rows[0] }
         var table: Changeset.Table { changeset.tables[0] }
@@ -50,7 +52,8 @@ struct HeldRows {
         let sequence = change.cells.reduce(change.sentinel?.sequence ?? .max) { min($0, $1.sequence) }
         let kept = Kept(
             site: site, version: version, sequence: sequence,
-            changeset: Changeset(tables: [Changeset.Table(name: table.wireID, columns: columns)], rows: [change]))
+            changeset: Changeset(tables: [Changeset.Table(name: table.wireID, columns: columns)], rows: [change]),
+            isWaiting: reason == HeldTotals.waitingReason)
         for other in try read(
             "table_name = ?1 AND key = ?2",
             bind: { (statement) throws(StoreError) in
@@ -62,7 +65,7 @@ struct HeldRows {
             if !isSame, kept.isSuperseded(by: other) { return }
             if isSame || other.isSuperseded(by: kept) { try drop(other) }
         }
-        try HeldCells(clocks: clocks).checkLimit(for: "table \(table.name): \(reason)")
+        if !kept.isWaiting { try HeldCells(clocks: clocks).checkLimit(for: "table \(table.name): \(reason)") }
         let statement = try connection.statement("INSERT INTO __patina_held_rows VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)")
         try statement.bind(1, site)
         try statement.bind(2, version)
@@ -75,8 +78,7 @@ struct HeldRows {
         try statement.bind(8, body.count)
         try statement.bind(9, blob: body)
         try statement.run()
-        clocks.catalog.held.rows += 1
-        clocks.catalog.held.bytes += body.count
+        clocks.catalog.held.countRow(bytes: body.count, isWaiting: kept.isWaiting, sign: 1)
         clocks.catalog.mayHaveHeldRows = true
     }
 
@@ -86,10 +88,19 @@ struct HeldRows {
         try statement.bind(1, row.site)
         try statement.bind(2, row.version)
         try statement.bind(3, row.sequence)
-        while try statement.step() {
-            clocks.catalog.held.rows -= 1
-            clocks.catalog.held.bytes -= Int(statement.integer(0))
-        }
+        while try statement.step() { clocks.catalog.held.countRow(bytes: Int(statement.integer(0)), isWaiting: row.isWaiting, sign: -1) }
+    }
+
+    /// Turns a waiting change into an ordinary held row.
+    func replaceReason(of row: Kept, by reason: String) throws(StoreError) {
+        let statement = try connection.prepareUncached(
+            "UPDATE __patina_held_rows SET reason = ?4 WHERE site = ?1 AND version = ?2 AND sequence = ?3")
+        try statement.bind(1, row.site)
+        try statement.bind(2, row.version)
+        try statement.bind(3, row.sequence)
+        try statement.bind(4, text: reason)
+        try statement.run()
+        try clocks.catalog.readHeld(connection)
     }
 
     // MARK: Reading
@@ -112,12 +123,30 @@ struct HeldRows {
         }
     }
 
+    /// The waiting changes of one row.
+    func readWaiting(_ table: String, key: [UInt8]) throws(StoreError) -> [Kept] {
+        try read("table_name = ?1 AND key = ?2") { (statement) throws(StoreError) in
+            try statement.bind(1, text: table)
+            try statement.bind(2, blob: key)
+        }.filter(\.isWaiting)
+    }
+
+    func readWaiting() throws(StoreError) -> [Kept] {
+        try read("reason = ?1") { (statement) throws(StoreError) in try statement.bind(1, text: HeldTotals.waitingReason) }
+    }
+
+    func forEachWaitingKey(_ body: (_ table: String, _ key: [UInt8]) -> Void) throws(StoreError) {
+        let statement = try connection.prepareUncached("SELECT table_name, key FROM __patina_held_rows WHERE reason = ?1")
+        try statement.bind(1, text: HeldTotals.waitingReason)
+        while try statement.step() { body(statement.text(0), statement.blob(1)) }
+    }
+
     private func read(
         _ condition: String, limit: Int = -1, bind: (PreparedStatement) throws(StoreError) -> Void
     ) throws(StoreError) -> [Kept] {
         let statement = try connection.statement(
             """
-            SELECT site, version, sequence, body FROM __patina_held_rows WHERE \(condition)
+            SELECT site, version, sequence, body, reason FROM __patina_held_rows WHERE \(condition)
             ORDER BY site, version, sequence LIMIT \(limit)
             """)
         try bind(statement)
@@ -133,8 +162,9 @@ struct HeldRows {
                 throw .corrupt(message: "\(connection.name): the changeset of a held row contains \(changeset.rows.count) rows")
             }
             rows.append(
-                Kept(site: Int(statement.integer(0)), version: statement.unsigned(1), sequence: statement.unsigned(2), changeset: changeset)
-            )
+                Kept(
+                    site: Int(statement.integer(0)), version: statement.unsigned(1), sequence: statement.unsigned(2), changeset: changeset,
+                    isWaiting: statement.text(4) == HeldTotals.waitingReason))
         }
         return rows
     }

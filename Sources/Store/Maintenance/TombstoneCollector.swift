@@ -26,8 +26,10 @@ struct TombstoneCollector {
     /// Examines the next few tombstones, and removes the expired ones. Returns false at the end of a pass.
     mutating func step(_ backlog: MergeBacklog, _ catchUp: CatchUpRecord, _ owner: some TransactionOwner) throws(StoreError) -> Bool {
         let replica = backlog.replica
-        // Deferred versions are not merged yet, and may have to lose against any of the tombstones.
-        guard replica.options.forgetsDeletions, backlog.deferred.versions == 0, !replica.schemaWork.hasRefused else { return false }
+        // Deferred versions and waiting updates are not merged yet, and may have to lose against any of the tombstones.
+        guard replica.options.forgetsDeletions, backlog.deferred.versions + replica.catalog.held.waiting == 0,
+            !replica.schemaWork.hasRefused
+        else { return false }
         var pass = currentPass ?? beginPass(replica)
         var budget = MaintenanceStep.rows
         // The order of ids stays valid when a table is dropped between two steps.

@@ -55,7 +55,7 @@ extension ApplyBatch {
             replica.schemaWork = work
             replica.noticeSchemaRecords()
             guard suggestedRetry == .withoutSchemaChanges, !error.isFatal, schema.failure == nil else { throw error }
-            self = ApplyBatch(backlog, usesSavepoints: true)
+            self = ApplyBatch(backlog, usesSavepoints: true, source: groupSource)
             schema.failure = error
             return try write(owner, body)
         }

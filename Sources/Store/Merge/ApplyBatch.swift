@@ -17,6 +17,9 @@ struct ApplyBatch {
     let replica: ReplicaState
     let backlog: MergeBacklog
     let usesSavepoints: Bool
+    /// How the versions with ties and the deferred versions have arrived, and how the current version has.
+    let groupSource: WaitingUpdates.Source
+    var source = WaitingUpdates.Source.alone
     var changes: [LedgerChange] = []
     private(set) var refused: [RefusedChunk] = []
     /// The versions that were deferred instead of merged, and those of their chunks that lack the cells of a dropped column.
@@ -30,8 +33,8 @@ struct ApplyBatch {
     private(set) var allHaveRows = true
     var schema = BatchSchemaChanges()
 
-    init(_ backlog: MergeBacklog, usesSavepoints: Bool) {
-        replica = backlog.replica
+    init(_ backlog: MergeBacklog, usesSavepoints: Bool, source: WaitingUpdates.Source = .alone) {
+        (replica, groupSource) = (backlog.replica, source)
         self.backlog = backlog
         self.usesSavepoints = usesSavepoints
     }
@@ -53,6 +56,7 @@ struct ApplyBatch {
             last.id.lastSequence < CellRun.counterLimit, isUnknown(last.id), Self.areWhole(pieces, like: last.id),
             replica.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
         else { return false }
+        source = pieces.contains { $0.ties != .none } ? groupSource : .alone
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: replica.catalog)
         let updated =
@@ -124,6 +128,7 @@ struct ApplyBatch {
         guard replica.crashGuard.admit(GuardedWork(chunk.id.actor, version: chunk.id.version)) else {
             return refused.append(CrashGuard.refusal(of: chunk.id))
         }
+        source = chunk.ties == .none ? .alone : groupSource
         do throws(MergeFailure) {
             try merge(chunk)
         } catch {
@@ -321,6 +326,7 @@ struct ApplyBatch {
     private mutating func buffer(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?)
         throws(MergeFailure)
     {
+        if reason != nil { backlog.waitingUpdates?.pending.note(chunk, isStored: true, replica) }
         try backlog.countDeferred(chunk, site: site, reason: reason)
         if reason == nil { try backlog.checkPartialLimit(for: chunk, site: site) }
         if reason != nil { deferred.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
@@ -356,6 +362,7 @@ struct ApplyBatch {
     func merger(for timestamp: HybridTimestamp, site: Int, version: UInt64) -> RowMerger {
         var merger = RowMerger(catalog: replica.catalog, clocks: replica.clocks, site: site, version: version)
         merger.reversesTies = replica.options.reversesTies
+        merger.waits = backlog.waitingUpdates.map { ($0, source, timestamp) }
         merger.tally = replica.tally
         merger.tally?.enter(site: site, timestamp)
         if replica.options.forgetsDeletions {

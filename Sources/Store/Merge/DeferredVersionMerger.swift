@@ -58,6 +58,7 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
                 replica.context.stopCapturing()
                 try batch.prepareSchema(for: [], deferred: versions)
                 for place in versions { try batch.retry(site: place.site, version: place.version) }
+                try batch.mergeWaitingUpdates()
                 try batch.writeRanges()
                 replica.context.setCapturing(true)
                 if !batch.completed.isEmpty { replica.schemaWork.hasMerged = true }
@@ -96,11 +97,13 @@ struct DeferredVersionMerger<Owner: TransactionOwner> {
     func merge(_ places: [DeferredPosition]) throws(StoreError) -> [LedgerChange] {
         guard !places.isEmpty else { return [] }
         if replica.crashGuard.policy.splitsGroups, places.count > 1 { return try mergeIsolated(places) }
-        var batch = ApplyBatch(backlog, usesSavepoints: true)
+        backlog.waitingUpdates?.pending.invalidate()
+        var batch = ApplyBatch(backlog, usesSavepoints: true, source: .group)
         return try batch.write(owner) { batch throws(StoreError) in
             replica.context.stopCapturing()
             try batch.prepareSchema(for: [], deferred: places)
             for place in places { try batch.retry(site: place.site, version: place.version) }
+            try batch.mergeWaitingUpdates()
             try batch.writeRanges()
             replica.context.setCapturing(true)
             return batch.changes
@@ -155,6 +158,7 @@ extension ApplyBatch {
             backlog.deferralReasons.note(reason)
             return schema.failure?.isPassing == false ? .refused : .waits
         }
+        source = groupSource
         if try retrySeparately(site: site, actor: actor, version: version) { return .merged }
         let pieces = try Bookkeeping.readBuffered(replica.connection, site: site, actor: actor, version...version, withBodies: true)
         guard let last = pieces.last?.chunk else { return .waits }

@@ -143,12 +143,14 @@ struct HeldValueRetrier {
             var batch = ApplyBatch(backlog, usesSavepoints: true)
             try owner.write(changesMemory: true) { () throws(StoreError) in
                 replica.context.stopCapturing()
-                for row in rows { try batch.retry(row) }
+                for row in rows where row.isWaiting || !cursor.hasOnlyWaiting { try batch.retry(row) }
+                try batch.mergeWaitingUpdates()
                 replica.context.setCapturing(true)
             }
             if catalog.isSearchDue { (replica.schemaWork.mayHaveCleanup, catalog.isSearchDue) = (true, false) }
             return cursor
         }
+        if cursor.hasOnlyWaiting { return nil }
         let statement = try connection.statement(
             """
             SELECT DISTINCT table_id, key FROM __patina_held
@@ -175,8 +177,9 @@ struct HeldValueRetrier {
 }
 
 extension ApplyBatch {
-    /// Merges a held row if the table now accepts it.
-    mutating func retry(_ kept: HeldRows.Kept) throws(StoreError) {
+    /// Merges a held row if the table now accepts it, and it need not wait for an insert.
+    mutating func retry(_ kept: HeldRows.Kept, nothingIsMissing: Bool = false) throws(StoreError) {
+        source = kept.isWaiting ? .retry(nothingIsMissing: nothingIsMissing) : .group
         guard replica.crashGuard.admit(GuardedWork(table: kept.table.name, key: kept.change.key)) else { return }
         let rows = HeldRows(clocks: replica.clocks)
         guard
@@ -204,10 +207,13 @@ extension ApplyBatch {
                     try rows.drop(kept)
                     if !merger.keys.isEmpty { try KeyPages.add(merger.keys.finish(), to: stored, kept.change, batch.replica.connection) }
                 }
+                batch.replica.context.recorder?.endVersion(stored.actor, kept.version)
             }
         } catch {
-            // The row stays held.
             if case .store(let error) = error { throw error }
+            // The row stays held. If the merge refuses it, it no longer waits for an insert, and the status reports it.
+            guard kept.isWaiting, case .constraint(let reason, _) = error else { return }
+            try rows.replaceReason(of: kept, by: reason)
         }
     }
 }

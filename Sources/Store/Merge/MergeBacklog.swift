@@ -20,12 +20,17 @@ final class MergeBacklog {
     var hasWaivedOverdue = false
     /// The last deferred version that fitted the schema, but changed a row whose tombstone has expired.
     var outdated: (actor: ActorID, version: UInt64)?
+    /// Nil unless `StoreOptions.updatesAwaitInserts`.
+    let waitingUpdates: WaitingUpdates?
     private var lacked = MissingCellTimeouts()
 
     private var connection: Connection { replica.connection }
     private var catalog: Catalog { replica.catalog }
 
-    init(_ replica: ReplicaState) { self.replica = replica }
+    init(_ replica: ReplicaState) {
+        self.replica = replica
+        waitingUpdates = replica.options.updatesAwaitInserts ? WaitingUpdates(replica) : nil
+    }
 
     func reload() throws(StoreError) {
         deferred = try SchemaBookkeeping.readDeferredTotals(connection)

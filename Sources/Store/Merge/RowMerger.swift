@@ -1,19 +1,6 @@
 import CSQLite
 import PatinaCore
 
-/// Why a version could not be merged.
-enum MergeFailure: Error {
-    /// The chunk is invalid or conflicts with the local schema. It may be offered again. Nothing was written.
-    case refused(String)
-    /// The local schema lacks a table or column of the chunk. Nothing was written.
-    case unknown(DeferralReason)
-    /// A row cannot be merged now, and other rows have already been written.
-    case constraint(String, RefusedChunk.Cause = .other)
-    /// The chunk is valid but cannot be stored now, for a cause that sync must know. Nothing was written.
-    case deferred(String, RefusedChunk.Cause)
-    case store(StoreError)
-}
-
 /// Merges the rows of one remote version. For each row it reads the clock, decides in memory with `Merge`, and writes once.
 ///
 /// The row's values are read only when two cells have equal column versions.
@@ -29,6 +16,8 @@ struct RowMerger {
     /// Imitates cr-sqlite, for replaying its recorded test vectors; see `Merge.merge`.
     var keepsMissedValues = false
     var tally: WriteTally?
+    /// Nil if an update may create its row.
+    var waits: (updates: WaitingUpdates, source: WaitingUpdates.Source, written: HybridTimestamp)?
     private(set) var keys = KeyListBuilder()
     /// How many changes won, counted as cr-sqlite does.
     private(set) var impact = 0
@@ -88,6 +77,7 @@ struct RowMerger {
             return try hold(row, table, existence, "the key equals that of another row in SQLite's eyes, but not byte by byte")
         }
         if let window, try !mayMerge(row, table, &local, window) { return }
+        if row.causalLength > local.clock.causalLength, try waitsForInsert(row, table) { return }
         var values: PreparedStatement?
         defer { values?.reset() }
         let (rowid, held, wasThere) = (local.rowid ?? 0, local.held, local.rowid != nil)
@@ -132,6 +122,17 @@ struct RowMerger {
             table.recorded(local.clock), hash: table.keying == .rowid ? UInt32(truncatingIfNeeded: hash) : nil, into: &record)
         try clocks.write(table, rowid: rowid, row.key, keyRange, record: record, isNew: decision.action == .insert)
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
+    }
+
+    /// Holds a change that would create its row without being its insert. Returns false if the change is to be merged.
+    private mutating func waitsForInsert(_ row: RowChange, _ table: Table) throws(StoreError) -> Bool {
+        guard let (updates, source, written) = waits else { return false }
+        guard row.causalLength & 1 == 1, try updates.mustWait(row, in: table, from: source, written: written) else {
+            if catalog.held.waiting > 0 { try updates.rowArrived(row.key, in: table) }
+            return false
+        }
+        if case .retry = source { heldRows += 1 } else { try hold(row, table, nil, HeldTotals.waitingReason) }
+        return true
     }
 
     /// Stores a deletion with a `HashedKey`. Background work then looks for the row.
@@ -197,6 +198,7 @@ struct RowMerger {
             row.cells, site: site, version: version, hash: table.keying == .rowid ? UInt32(truncatingIfNeeded: hash) : nil, into: &record)
         try clocks.write(table, rowid: rowid, row.key, keyRange, record: record, isNew: true)
         row.key.withUnsafeBytes { keys.addRow(table, rowid: rowid, key: $0) }
+        if catalog.held.waiting > 0 { try waits?.updates.rowArrived(row.key, in: table) }
         impact += row.cells.count
         tally?.note(table.place, rows: 1, cells: row.cells.count, growth: 1, isLocal: false)
         return true
@@ -275,6 +277,7 @@ struct RowMerger {
             try batch.write(table, rowid: rowid, key: key, record: record, isNew: true)
         }
         keys.addRow(table, rowid: rowid, key: key)
+        if catalog.held.waiting > 0 { try waits?.updates.rowArrived(Array(key), in: table) }
         impact += table.columns.count
         return true
     }

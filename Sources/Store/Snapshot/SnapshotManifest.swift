@@ -156,7 +156,9 @@ extension Catalog {
 extension ClockTables {
     /// Throws unless the tables and their clocks hold the entire effect of the complete versions. A snapshot carries nothing else, and
     /// replaces nothing else.
-    func checkSnapshotPreconditions() throws(StoreError) {
+    ///
+    /// - Parameter isReceiver: waiting updates are allowed, because a receiver merges its own versions again.
+    func checkSnapshotPreconditions(isReceiver: Bool = false) throws(StoreError) {
         guard catalog.lost.isEmpty else { throw .snapshotRefused("another program has dropped or renamed a replicated table") }
         guard try PauseSwitches.read(connection, catalog).isEmpty else { throw .snapshotRefused("a table is paused") }
         for (rows, reason) in [
@@ -164,7 +166,7 @@ extension ClockTables {
             ("__patina_cleanup WHERE instr(name, '\(Table.stagedPrefix)') <> 1", "dropped tables or columns are still being removed"),
             // After a change of type, converted values are held for good. The snapshots of a shared schema therefore carry held values.
             ("__patina_held WHERE NOT \(catalog.isShared)", "the database has held values"),
-            ("__patina_held_rows", "the database has held rows"),
+            ("__patina_held_rows WHERE NOT \(isReceiver) OR reason <> '\(HeldTotals.waitingReason)'", "the database has held rows"),
         ] where try connection.integer("SELECT EXISTS (SELECT 1 FROM \(rows))") != 0 {
             throw .snapshotRefused(reason)
         }

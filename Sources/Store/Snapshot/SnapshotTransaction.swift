@@ -36,7 +36,7 @@ struct SnapshotTransaction {
 
     /// Throws if replacing the rows would lose data or have side effects.
     func checkInstallable() throws(StoreError) {
-        try clocks.checkSnapshotPreconditions()
+        try clocks.checkSnapshotPreconditions(isReceiver: true)
         guard replica.crashGuard.policy.takesSnapshots else { throw .snapshotRefused("replicated rows have crashed this agent") }
         guard !replica.pauses.isPausing else { throw .snapshotRefused("a table is paused") }
         let listing = try SchemaListing(connection)
@@ -112,7 +112,7 @@ struct SnapshotTransaction {
     /// Deletes all rows, clocks and complete versions, and records the snapshot's versions instead. Chunks of other versions are kept.
     private func forgetRows(for given: [IntervalSet]) throws(StoreError) {
         let names = catalog.tables.flatMap { [$0.name, $0.clockTable, $0.tombstoneTable] }
-        for name in names + ["__patina_versions", "__patina_key_pages", "__patina_ledger", "__patina_held"] {
+        for name in names + ["__patina_versions", "__patina_key_pages", "__patina_ledger", "__patina_held", "__patina_held_rows"] {
             try connection.execute("DELETE FROM \(quoted(name))")
         }
         try catalog.readHeld(connection)
@@ -148,6 +148,7 @@ struct SnapshotTransaction {
         }
         for empty in empties { try batch.apply(empty) }
         try batch.applyRefusedAgain(chunks)
+        try batch.mergeWaitingUpdates()
         if let refused = batch.refused.first {
             throw .snapshotRefused("version \(refused.id) cannot be merged with the snapshot: \(refused.reason)")
         }

@@ -60,4 +60,6 @@ struct HeldCursor {
     var value: (table: Int64, key: [UInt8]) = (-1, [])
     /// The pass also visits converted values, and deletes the overwritten ones.
     var isThorough = false
+    /// The pass visits only the updates that wait for their inserts.
+    var hasOnlyWaiting = false
 }

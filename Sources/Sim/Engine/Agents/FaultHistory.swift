@@ -29,6 +29,8 @@ final class FaultHistory {
         /// It had other schema files than a peer.
         var rolloutAt = Instant.distantPast
         var failsToStartAt = Instant.distantPast
+        /// Some member had no path to it but through several others, so it declared it down, and the rest heard of that.
+        var disputedAt = Instant.distantPast
         var cloggedAt = Instant.distantPast
         /// It was not running, and had not left gracefully.
         var crashedAt = Instant.distantPast
@@ -57,7 +59,6 @@ final class FaultHistory {
     struct Link {
         /// No working host could relay around a cut.
         var severed = Outage()
-        var cut = Outage()
         /// The other host ran, and some path led to it.
         var reachedAt = Instant.zero
     }
@@ -126,11 +127,6 @@ final class FaultHistory {
 
     /// Hosts may refuse each other's transactions for good.
     var hasExpiredTombstones: Bool { expiry.map { $0 <= now } ?? false }
-
-    /// Whether a link of the host has been cut for longer than the bound.
-    func hasBrokenLink(_ host: SimulatedHost) -> Bool {
-        links[host.index].contains { !isPast($0.cut.lastAt) && $0.cut.lastAt - $0.cut.start >= Self.bound }
-    }
 
     func hasClone(_ host: SimulatedHost) -> Bool { machines.contains { $0 !== host && $0.identity == host.identity } }
 
@@ -273,17 +269,23 @@ final class FaultHistory {
         var parts = hosts.map { _ in 0 }
         if transport.network.hasCuts {
             parts = Array(hosts.indices)
+            var (wholeParts, remote) = (parts, [(Int, Int)]())
             let relays = running.filter { hosts[$0].trouble.lastAt < now && !hosts[$0].isLeaving }
             for (left, right) in pairs {
                 if running.contains(left), running.contains(right), !isCut(left, right), parts[left] != parts[right] {
                     parts = parts.map { $0 == parts[left] ? parts[right] : $0 }
                 }
-                guard !isWhole(left, right) else { continue }
-                links[left][right].cut.extend(to: now)
+                guard !isWhole(left, right) else {
+                    guard running.contains(left), running.contains(right) else { continue }
+                    wholeParts = wholeParts.map { $0 == wholeParts[left] ? wholeParts[right] : $0 }
+                    continue
+                }
                 if !relays.contains(where: { $0 != left && $0 != right && isWhole(left, $0) && isWhole($0, right) }) {
                     links[left][right].severed.extend(to: now)
+                    remote.append((left, right))
                 }
             }
+            for (left, right) in remote where wholeParts[left] == wholeParts[right] { hosts[right].disputedAt = now }
         }
         for observer in hosts.indices {
             for other in running where parts[other] == parts[observer] { links[observer][other].reachedAt = now }

@@ -40,7 +40,8 @@ final class HandoverChecker {
 
     /// A removed host can hand nothing over, and the last host has no peer to take it.
     private func retires(_ host: SimulatedHost) {
-        retiring.append(host.index)
+        // A fault may have started a retired host again, with an empty disk.
+        retiring = retiring.filter { hosts[$0].process?.isStopping != false } + [host.index]
         findings.outcome.retirements += 1
         let staying = hosts.filter { !retiring.contains($0.index) }.map { $0.ledger ?? $0.lastLedger }
         guard let ledger = host.ledger, !staying.isEmpty, !staying.contains(where: { $0 == nil }), !host.isRemoved else { return }

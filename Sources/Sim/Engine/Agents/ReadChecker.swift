@@ -7,7 +7,7 @@ import PatinaStore
 ///
 /// - The rows are what those whole transactions produce for which `?after` returns at once. A read covers the rows of the transactions that
 ///   have become visible since the last one.
-/// - An update may overtake its insert, but within the bound the row has only values that a client wrote.
+/// - A row whose insert is missing may be absent. It shows only values that a client wrote, unless the insert is out of reach.
 final class ReadChecker {
     private static let clockError = Duration.seconds(2)
 
@@ -67,12 +67,17 @@ final class ReadChecker {
             partial[host.index].append((row, findings.clock.now))
         }
         let maySplit = maySplit(at: host)
-        let checked = rows.filter { !isExempt($0, in: ledger, maySplit: maySplit) }
+        let waiting = store.waitingUpdates == 0 ? [] : (try? process.rows(of: Statement("SELECT key FROM __patina_held_rows"))) ?? []
+        let waitingKeys = Set(waiting.compactMap(\.first))
+        func isExempt(_ row: OracleRowName) -> Bool {
+            self.isExempt(row, in: ledger, maySplit: maySplit || waitingKeys.contains(.blob(PackedKey.encode(row.key))))
+        }
+        let checked = rows.filter { !isExempt($0) }
         findings.count(HostCheck.wholeTransactions.rawValue, occasions: UInt64(rows.count), judged: UInt64(checked.count))
         guard !oracle.log.outcome(of: checked, in: ledger).tables.allSatisfy({ isEqual($0, process) }) else { return }
         // This is slow, but it knows about converted values and dropped columns.
         var (tables, log) = (0, oracle.log)
-        for row in log.rows where isExempt(row, in: ledger, maySplit: maySplit) { log.exempt(row) }
+        for row in log.rows where isExempt(row) { log.exempt(row) }
         let all = log.outcome { ledger[$0]?.complete ?? IntervalSet() }
         guard let difference = try? oracle.difference(all, store, of: host, losses: losses, &tables) else { return }
         findings.violated(.wholeTransactions, "node:\(host.index), \(difference)")
@@ -109,10 +114,9 @@ final class ReadChecker {
                 }
                 return cell.values.allSatisfy { OracleValueOrder.isChange($0, value) }
             }
-            guard let column = unwritten?.column else { return true }
+            guard let column = unwritten?.column else { return false }
             let detail = "node:\(host.index) has shown a row of \(insert.table) since \(since) whose \(column) no client wrote"
-            let isHeldBack = !history.isPast(max(history[host].holdsTablesAt, history[host].thinLinkAt, history[writer].thinLinkAt))
-            findings.violated(.writtenValues, detail, known: isHeldBack || !host.isReady ? .rowBeforeInsert : nil)
+            findings.violated(.writtenValues, detail)
             return true
         }
         findings.count(.writtenValues, isInForce: isInForce)

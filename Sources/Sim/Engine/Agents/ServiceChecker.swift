@@ -35,8 +35,8 @@ final class ServiceChecker {
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[Int]: Instant] = [:]
-    /// The last known fault in each observer's answers about each host. Its effect outlasts its cause for a moment. Never iterated.
-    private var marks: [[Int]: (fault: KnownFault, at: Instant)] = [:]
+    /// When each observer was last seen to be still probing each host. The effect outlasts its cause for a moment. Never iterated.
+    private var probedAt: [[Int]: Instant] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
         (self.findings, history, self.hosts, self.services, self.mayDiffer) = (findings, findings.history, hosts, services, mayDiffer)
@@ -102,11 +102,11 @@ final class ServiceChecker {
         }
         // The versions that a host refuses make it withhold later ones, which may change only a status.
         let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
-        let isCatchingUp = check == .liveInstances && history.hasExpiredTombstones && !(observer.isReady && host.isReady)
-        guard mayDiffer, !isCatchingUp, differ(withholds ? "id || status" : "id") else {
+        guard mayDiffer, differ(withholds ? "id || status" : "id") else {
             let pair = [observer.index, host.index]
-            if let fault = knownFault(behind: check, at: observer, about: host) { marks[pair] = (fault, now) }
-            return findings.violated(check, detail, known: marks[pair].flatMap { now - $0.at <= FaultHistory.catchUpTime ? $0.fault : nil })
+            if check == .deadInstances, isStillProbing(host, at: observer) { probedAt[pair] = now }
+            let isLate = now - (probedAt[pair] ?? .distantPast) <= FaultHistory.catchUpTime
+            return findings.violated(check, detail, known: isLate ? .isolationNoticedLate : nil)
         }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
@@ -135,7 +135,7 @@ final class ServiceChecker {
         // A faulty disk keeps an instance from recovering, but takes none away that was served.
         let wasServed = max(truth.since, host.upSince + FaultHistory.catchUpTime) + FaultHistory.bound < state.faultyDisk.start
         guard isInTouch, isUpToDate(observer), history.isPast(state.faultyDiskAt) || wasServed && state.awayAt < host.upSince,
-            history.isPast(state.crashedAt, by: FaultHistory.catchUpTime)
+            history.isPast(state.crashedAt, by: FaultHistory.catchUpTime), history.isPast(state.disputedAt)
         else { return .exempt(.liveInstances) }
         if history.isPast(state.awayAt, by: FaultHistory.catchUpTime) { return .served }
         // The instance must have been served when the restart began.
@@ -169,20 +169,11 @@ final class ServiceChecker {
         return !isUpToDate(observer) || lost >= 2 || now - observer.upSince < Self.unheardTime
     }
 
-    private func knownFault(behind check: HostCheck, at observer: SimulatedHost, about host: SimulatedHost) -> KnownFault? {
-        let isListed = observer.aliveMembers.contains { $0.actor == host.identity }
-        guard check == .liveInstances else {
-            // A host probes one member in each period.
-            let (reachedAt, links) = (history[observer, host].reachedAt, history.links[observer.index])
-            let lost = links.count { history.isPast($0.reachedAt) }
-            let isProbing = lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
-            return isProbing && isListed ? .isolationNoticedLate : nil
-        }
-        if history.hasBrokenLink(host), !isListed { return .indirectHostUnknown }
-        let isUnready = !observer.isReady || !host.isReady
-        if isUnready, !history.isPast(max(history[observer].thinLinkAt, history[host].thinLinkAt)) { return .catalogBehindBacklog }
-        // Such a long absence leaves a backlog too, and rules out a snapshot.
-        let isBehind = isUnready || observer.ledger?.fingerprint != host.ledger?.fingerprint
-        return history.hasExpiredTombstones && isBehind ? .catalogBehindBacklog : nil
+    /// A host probes one member in each period, so it needs long to find that it has lost many.
+    private func isStillProbing(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
+        let reachedAt = history[observer, host].reachedAt
+        let lost = history.links[observer.index].count { history.isPast($0.reachedAt) }
+        return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
+            && observer.aliveMembers.contains { $0.actor == host.identity }
     }
 }

@@ -46,6 +46,7 @@ extension SimulatedHost {
             guard let store else { return 0 }
             return store.waitingVersions - (store.isPausing ? (try? store.tableReplication().waitingVersions) ?? 0 : 0)
         }
+        environment.waitingUpdates = { store?.waitingUpdates ?? 0 }
         environment.hasAppliedFiles = hasAppliedFiles
         trust?.configure(&environment)
         return environment

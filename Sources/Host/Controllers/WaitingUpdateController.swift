@@ -1,0 +1,35 @@
+import PatinaProtocol
+import PatinaStore
+
+/// Tells the store which versions can still arrive, so that an update does not wait for ever for an insert that is lost.
+final class WaitingUpdateController: Controller {
+    private static let interval = Duration.seconds(1)
+
+    private let waitingUpdates: () -> Int
+    private var isWriting = false
+
+    init(_ environment: HostEnvironment) { waitingUpdates = environment.waitingUpdates }
+
+    func handle(_ input: ControllerInput, in context: any ControllerContext) {
+        switch input {
+        case .started, .timer: report(in: context)
+        default: break
+        }
+    }
+
+    private func report(in context: any ControllerContext) {
+        context.wake(self, at: context.now + Self.interval)
+        guard !isWriting, waitingUpdates() > 0 else { return }
+        isWriting = true
+        let (all, seen) = context.node.expectedVersions
+        let mayLackAny = !context.view.hasCaughtUp && !context.view.isReady
+        let expected: ExpectedVersions = mayLackAny || all > seen ? .unseen : all > 0 ? .seen : .nothing
+        context.write(.ordinary) { store, _ in
+            store.reviewWaitingUpdates(expecting: expected)
+        } then: { [self] _, _ in
+            isWriting = false
+        }
+    }
+
+    func symptoms(in context: any ControllerContext) -> [Symptom] { [] }
+}

@@ -1,0 +1,88 @@
+import PatinaCore
+
+/// The rows that are written by versions which the store has seen and not applied: deferred, withheld and refused ones.
+///
+/// It is kept in memory. After a restart, the deferred versions are read again, and sync offers the others again.
+struct PendingRows {
+    private struct Writer {
+        let version: ActorVersion
+        let timestamp: HybridTimestamp
+        /// The version is deferred, so it stays until it is applied.
+        let isStored: Bool
+    }
+
+    /// The earliest writer of each incarnation of a row. Never iterated in an order that matters.
+    private var writers: [UInt64: Writer] = [:]
+    /// The `schemaRevision` for which the deferred versions were read.
+    private var revision: UInt64?
+    /// Some rows did not fit within `WaitingUpdates.limit`.
+    private(set) var isIncomplete = false
+
+    /// A hash of a row that stays the same when its table is rebuilt or renamed.
+    static func hash(_ key: [UInt8], in table: Table) -> UInt64 {
+        mixed(key.withUnsafeBytes { keyHash($0) } ^ UInt64(truncatingIfNeeded: table.id))
+    }
+
+    mutating func note(_ chunk: Chunk, isStored: Bool, _ replica: ReplicaState) {
+        guard !isIncomplete, let changeset = try? ChangesetCodec.decode(chunk.body) else { return }
+        let writer = Writer(version: ActorVersion(chunk.id.actor, chunk.id.version), timestamp: chunk.timestamp, isStored: isStored)
+        let tables = changeset.tables.map { described -> (table: Table, order: KeyOrder?)? in
+            guard let table = replica.catalog.table(onWire: described.name) else { return nil }
+            do throws(MergeFailure) { return (table, try KeyOrder(of: described, to: table)) } catch { return nil }
+        }
+        for row in changeset.rows where row.causalLength & 1 == 1 {
+            guard let (table, order) = tables[row.table] else { continue }
+            let hash = Self.hash((try? order?.reordered(row.key, table)) ?? row.key, in: table) &+ row.causalLength
+            if let known = writers[hash], known.timestamp < chunk.timestamp, isPending(known, replica) { continue }
+            writers[hash] = writer
+        }
+        isIncomplete = writers.count >= WaitingUpdates.limit
+    }
+
+    /// When the earliest pending version that writes this incarnation of the row was committed.
+    mutating func firstWrite(of row: RowChange, hash: UInt64, _ replica: ReplicaState) throws(StoreError) -> HybridTimestamp? {
+        if revision != replica.schemaRevision { try readDeferred(replica) }
+        return writers[hash &+ row.causalLength].flatMap { isPending($0, replica) ? $0.timestamp : nil }
+    }
+
+    /// Call before deferred versions are merged that did not fit the schema or the pauses before.
+    mutating func invalidate() { revision = nil }
+
+    /// - Parameter keepsUnstored: withheld and refused versions can still arrive.
+    mutating func prune(keepsUnstored: Bool, _ replica: ReplicaState) {
+        guard !writers.isEmpty else { return }
+        writers = writers.filter { (keepsUnstored || $0.value.isStored) && isPending($0.value, replica) }
+        if isIncomplete, !keepsUnstored, writers.count < WaitingUpdates.limit { (isIncomplete, revision) = (false, nil) }
+    }
+
+    private func isPending(_ writer: Writer, _ replica: ReplicaState) -> Bool {
+        !replica.ledger.isComplete(writer.version.actor, writer.version.version)
+    }
+
+    /// Versions that fit the schema by now are left out, because they are about to be merged.
+    private mutating func readDeferred(_ replica: ReplicaState) throws(StoreError) {
+        writers = writers.filter { !$0.value.isStored && isPending($0.value, replica) }
+        isIncomplete = isIncomplete && !writers.isEmpty
+        let wasIncomplete = isIncomplete
+        isIncomplete = false
+        let deferred = try replica.connection.prepareUncached("SELECT site, version FROM __patina_waiting")
+        while try deferred.step() {
+            let (site, version) = (Int(deferred.integer(0)), deferred.unsigned(1))
+            let pieces = try Bookkeeping.readBuffered(
+                replica.connection, site: site, actor: replica.sites.actors[site], version...version, withBodies: true)
+            guard pieces.contains(where: { $0.claimed != nil || !Self.fits($0.chunk, replica.catalog) }) else { continue }
+            for piece in pieces { note(piece.chunk, isStored: true, replica) }
+        }
+        (isIncomplete, revision) = (isIncomplete || wasIncomplete, replica.schemaRevision)
+    }
+
+    private static func fits(_ chunk: Chunk, _ catalog: Catalog) -> Bool {
+        var assembled = AssembledVersion()
+        do throws(MergeFailure) {
+            try assembled.add(try ApplyBatch.decode(chunk), of: chunk.id, catalog: catalog, isWhole: false)
+            return true
+        } catch {
+            return false
+        }
+    }
+}

@@ -1,0 +1,138 @@
+import PatinaCore
+
+/// Decides which changes of absent rows wait for the row's insert, and when they stop waiting (`Sources/Store/merge-rules.md`, "Updates
+/// before their inserts").
+///
+/// A waiting change is a held row. Its version is complete, and the version's other rows are visible.
+final class WaitingUpdates {
+    /// Beyond these limits, an update creates its row.
+    static let limit = 262_144
+    private static let byteLimit = 256 << 20
+    /// The number of reviews without missing versions after which an insert counts as lost. Sync notices a new version in less time.
+    private static let patience: UInt64 = 5
+    /// The number of waiting changes that may be examined for each review.
+    private static let reviewedChanges = 512
+    /// Column versions from here on are the stamps of `latest_write_wins`.
+    private static let leastStamp: UInt64 = 1 << 40
+
+    /// What the arrival of a change says about its row's insert.
+    enum Source {
+        /// Nothing: it came on its own.
+        case alone
+        /// It came with everything else that its server had, so with what is left of the insert.
+        case group
+        /// The same, but some versions may have been left out.
+        case partOfGroup
+        /// It has been waiting. `nothingIsMissing` means that a catch-up has just closed the last gap.
+        case retry(nothingIsMissing: Bool)
+    }
+
+    private let replica: ReplicaState
+    var pending = PendingRows()
+    /// The rows with waiting changes that a merge has created or deleted.
+    var arrived: [(table: String, key: [UInt8])] = []
+    /// The value of `calmReviews` when each row began to wait. It may have rows that wait no longer. Nil until it is needed.
+    private var since: [UInt64: UInt64]?
+    private var calmReviews: UInt64 = 0
+    private var reviewsUntilPass = 0
+    private var hadDeferredVersions = false
+
+    init(_ replica: ReplicaState) { self.replica = replica }
+
+    /// Whether a change must wait instead of creating its row.
+    func mustWait(_ row: RowChange, in table: Table, from source: Source, written: HybridTimestamp) throws(StoreError) -> Bool {
+        guard row.cells.count < table.columns.count, !ControlTable.includes(table.name) else { return false }
+        let hash = PendingRows.hash(row.key, in: table)
+        // The built-in tables catch up without the versions that also wrote other tables, and those may have any of a row's cells.
+        var needsAllColumns = false
+        switch source {
+        case .retry(let nothingIsMissing):
+            guard try pending.firstWrite(of: row, hash: hash, replica) == nil else { return true }
+            let waited = calmReviews - (try loadedTimes()[hash] ?? 0)
+            return pending.isIncomplete || !nothingIsMissing && waited < Self.patience
+        case .partOfGroup: needsAllColumns = BuiltInTableNames.all.contains(table.name)
+        case .alone, .group: break
+        }
+        guard row.sentinel == nil ? !row.cells.isEmpty : needsAllColumns, replica.catalog.held.waiting < Self.limit,
+            replica.catalog.held.waitingBytes < Self.byteLimit
+        else { return false }
+        var isUpdate = needsAllColumns
+        if case .alone = source { isUpdate = !Self.resemblesInsert(row, in: table) }
+        if !isUpdate, let first = try pending.firstWrite(of: row, hash: hash, replica) { isUpdate = first < written }
+        guard isUpdate else { return false }
+        let others = try loadedTimes()[hash] == nil ? [] : HeldRows(clocks: replica.clocks).readWaiting(table.wireID, key: row.key)
+        var columns = Set(row.cells.map(\.column))
+        for other in others where other.change.causalLength == row.causalLength {
+            columns.formUnion(other.table.columns.compactMap { table.wireColumnNumbers[$0] })
+        }
+        // Updates may have overwritten all of the insert.
+        guard columns.count < table.columns.count else { return false }
+        if others.isEmpty { since?[hash] = calmReviews }
+        return true
+    }
+
+    /// An insert under an older schema lacks columns too, and should not be delayed. A wrong "yes" matters only if the change overtakes
+    /// an insert that the store has not seen, and a wrong "no" delays the row until nothing is missing.
+    private static func resemblesInsert(_ row: RowChange, in table: Table) -> Bool {
+        guard row.causalLength == 1 else { return false }
+        if row.cells.allSatisfy({ $0.columnVersion >= leastStamp }) { return row.cells.count * 2 >= table.columns.count }
+        return row.cells.contains { $0.columnVersion == 1 }
+    }
+
+    /// Call when a merge has created or deleted a row, while any change waits.
+    func rowArrived(_ key: [UInt8], in table: Table) throws(StoreError) {
+        if try loadedTimes()[PendingRows.hash(key, in: table)] != nil { arrived.append((table.wireID, key)) }
+    }
+
+    /// Takes the engine's report, about once a second while changes wait. Returns true if they should be retried.
+    func review(_ expected: ExpectedVersions) -> Bool {
+        let waiting = replica.catalog.held.waiting
+        if expected != .unseen { calmReviews += 1 }
+        reviewsUntilPass -= 1
+        guard waiting > 0, reviewsUntilPass <= 0 else { return false }
+        reviewsUntilPass = waiting / Self.reviewedChanges
+        if expected == .nothing { pending.prune(keepsUnstored: false, replica) }
+        return true
+    }
+
+    /// Frees what is outdated. Call it outside transactions.
+    func tidy(hasDeferredVersions: Bool) {
+        if let count = since?.count, count > 2 * replica.catalog.held.waiting + Self.reviewedChanges { since = nil }
+        if hadDeferredVersions, !hasDeferredVersions { pending.prune(keepsUnstored: true, replica) }
+        hadDeferredVersions = hasDeferredVersions
+    }
+
+    private func loadedTimes() throws(StoreError) -> [UInt64: UInt64] {
+        if let since { return since }
+        var times: [UInt64: UInt64] = [:]
+        try HeldRows(clocks: replica.clocks).forEachWaitingKey { name, key in
+            if let table = replica.catalog.table(onWire: name) { times[PendingRows.hash(key, in: table)] = calmReviews }
+        }
+        since = times
+        return times
+    }
+}
+
+extension ApplyBatch {
+    /// The most waiting changes that the end of a catch-up retries in its own transaction.
+    private static let retriedWithCatchUp = 1_024
+
+    /// Merges the waiting changes of the rows that the open transaction has created or deleted.
+    ///
+    /// - Parameter hasEmpties: the batch has found versions to be empty, and one of them may be an insert that changes wait for.
+    func mergeWaitingUpdates(hasEmpties: Bool = false) throws(StoreError) {
+        guard replica.catalog.held.waiting > 0, let updates = backlog.waitingUpdates else { return }
+        let rows = HeldRows(clocks: replica.clocks)
+        var batch = ApplyBatch(backlog, usesSavepoints: true)
+        if hasEmpties, replica.catalog.held.waiting <= Self.retriedWithCatchUp,
+            replica.ledger.scattered.allSatisfy({ replica.ledger[$0].map { $0.gaps.isEmpty && $0.unfinished.isEmpty } ?? true })
+        {
+            for kept in try rows.readWaiting() { try batch.retry(kept, nothingIsMissing: true) }
+        }
+        while !updates.arrived.isEmpty {
+            let arrived = updates.arrived
+            updates.arrived = []
+            for (table, key) in arrived { for kept in try rows.readWaiting(table, key: key) { try batch.retry(kept) } }
+        }
+    }
+}

@@ -1,0 +1,119 @@
+// Goal: an update creates no row while the row's insert can still arrive, and holds back nothing else.
+// Method: a store with an agent's options merges the versions of another in a chosen order.
+
+import Testing
+
+@testable import PatinaCore
+@testable import PatinaStore
+
+@Suite struct WaitingUpdateTests {
+    private static let narrow = """
+        CREATE TABLE svc (id INTEGER PRIMARY KEY, addr DEFAULT '', port DEFAULT 0); CREATE TABLE log (id INTEGER PRIMARY KEY, n);
+        """
+    private static let wide = narrow.replacing("port DEFAULT 0", with: "port DEFAULT 0, zone DEFAULT ''")
+    private static let view = "SELECT addr || ':' || port FROM svc ORDER BY id"
+
+    private func stores(_ name: String, writer: String = narrow, reader: String = narrow) throws -> (writer: Store, reader: Store) {
+        let harness = StoreHarness("waiting-update-\(name)")
+        let agent = try harness.store(2, schema: reader, chunkBytes: 256) { $0.updatesAwaitInserts = true }
+        try agent.finishUpkeep()
+        return (try harness.store(1, schema: writer, chunkBytes: 256), agent)
+    }
+
+    /// Does what a sync session does.
+    private func sync(_ reader: Store, from writer: Store) throws {
+        let required = reader.ledger.unapplied(among: writer.ledger.completeVersions)
+        let wants = reader.ledger.lacking(required[writer.actor] ?? IntervalSet(), of: writer.actor).ranges
+        let served = try writer.serve(wants.map { .versions(writer.actor, $0) })
+        let group = VersionGroup(chunks: served.chunks, empties: served.empties, required: required)
+        guard case .applied(_, []) = reader.perform(group.operation) else { throw StoreError.closed }
+    }
+
+    private func review(_ store: Store, _ expected: ExpectedVersions, times: Int) throws {
+        for _ in 0..<times {
+            store.reviewWaitingUpdates(expecting: expected)
+            try store.finishUpkeep()
+        }
+    }
+
+    @Test(
+        "waiting updates: they are merged in the commit of the insert that they overtook (rows, reinserted)",
+        arguments: [1, 2_000], [false, true])
+    func overtaken(rows: Int, isReinserted: Bool) throws {
+        let (writer, reader) = try stores("overtaken-\(rows)-\(isReinserted)")
+        if isReinserted { reader.take(try writer.run("INSERT INTO svc VALUES (1, 'old', 1)").chunks) }
+        let insert = try writer.run(
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < \(rows)) REPLACE INTO svc SELECT i, 'a', 80 FROM n")
+        reader.take(try writer.run("INSERT INTO log VALUES (1, 1)", "UPDATE svc SET port = 81").chunks)
+        reader.take(try writer.run("UPDATE svc SET port = 82").chunks)
+        #expect(try reader.text(Self.view) == (isReinserted ? ["old:1"] : []))
+        #expect(try reader.text("SELECT n || '' FROM log") == ["1"] && reader.waitingUpdates == rows && reader.heldValues == 0)
+        try reader.expectSound()
+
+        reader.take(insert.chunks)
+        #expect(try reader.text(Self.view) == Array(repeating: "a:82", count: rows))
+        #expect(reader.ledger.fingerprint == writer.ledger.fingerprint && reader.waitingUpdates == 0)
+        try reader.expectSound()
+
+        let third = try StoreHarness("waiting-update-third-\(rows)-\(isReinserted)").store(3, schema: Self.narrow)
+        let served = try reader.serve([.versions(writer.actor, 1...writer.ledger.head(of: writer.actor))])
+        third.take(served.chunks)
+        #expect(try third.text(Self.view) == Array(repeating: "a:82", count: rows))
+    }
+
+    @Test("waiting updates: they wait as long as their insert is deferred (come by sync)", arguments: [false, true])
+    func rollout(comesBySync: Bool) throws {
+        let (writer, reader) = try stores("rollout-\(comesBySync)", writer: Self.wide)
+        reader.take(try writer.run("INSERT INTO svc (id, addr, port) VALUES (1, 'a', 80)").chunks)
+        let update = try writer.run("UPDATE svc SET addr = 'b'")
+        if comesBySync { try sync(reader, from: writer) } else { reader.take(update.chunks) }
+        try review(reader, .nothing, times: 20)
+        #expect(try reader.text(Self.view) == [] && reader.waitingUpdates == 1)
+
+        _ = try reader.applySchema([SchemaFile(path: "s", text: Self.wide)])
+        try reader.finishUpkeep()
+        #expect(try reader.text(Self.view) == ["b:80"] && reader.waitingUpdates == 0)
+    }
+
+    @Test("waiting updates: an insert under an older schema does not wait")
+    func olderWriter() throws {
+        let (writer, reader) = try stores("older", reader: Self.wide)
+        reader.take(try writer.run("INSERT INTO svc VALUES (1, 'a', 80)").chunks)
+        #expect(try reader.text(Self.view) == ["a:80"])
+    }
+
+    @Test(
+        "waiting updates: they create the row if they have overwritten all of the insert (reader has a further column)",
+        arguments: [false, true])
+    func overwrittenInsert(isWider: Bool) throws {
+        let (writer, reader) = try stores("overwritten-\(isWider)", reader: isWider ? Self.wide : Self.narrow)
+        try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("UPDATE svc SET addr = 'b'").chunks)
+        reader.take(try writer.run("UPDATE svc SET port = 81").chunks)
+        #expect(try reader.text(Self.view) == (isWider ? [] : ["b:81"]))
+        try sync(reader, from: writer)
+        #expect(try reader.text(Self.view) == ["b:81"] && reader.ledger.fingerprint == writer.ledger.fingerprint)
+    }
+
+    @Test("waiting updates: they create the row once the insert is lost, and not earlier")
+    func lostInsert() throws {
+        let (writer, reader) = try stores("lost")
+        try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("UPDATE svc SET port = 81").chunks)
+        try review(reader, .unseen, times: 20)
+        try review(reader, .nothing, times: 4)
+        #expect(try reader.text(Self.view) == [])
+        try review(reader, .nothing, times: 1)
+        #expect(try reader.text(Self.view) == [":81"] && reader.waitingUpdates == 0)
+    }
+
+    @Test("waiting updates: a deletion or a local insert of the row ends the wait", arguments: [false, true])
+    func otherWrite(isDeleted: Bool) throws {
+        let (writer, reader) = try stores("other-\(isDeleted)")
+        try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("UPDATE svc SET port = 81").chunks)
+        if isDeleted { reader.take(try writer.run("DELETE FROM svc").chunks) } else { try reader.run("INSERT INTO svc VALUES (1, 'c', 1)") }
+        try review(reader, .unseen, times: 1)
+        #expect(try reader.text(Self.view) == (isDeleted ? [] : ["c:81"]) && reader.waitingUpdates == 0)
+    }
+}

@@ -41,7 +41,11 @@ package final class InteractiveGroup {
     // MARK: The open transaction
 
     /// After an error, the caller must call `rollBack`.
-    package func begin(by bearer: Bearer?) throws(StoreError) {
+    ///
+    /// - Parameter earlierReads: see `ClientTransaction.earlierReads`.
+    package func begin(
+        by bearer: Bearer?, as terms: MigrationTerms = .none, earlierReads: (tables: BytewiseSet, since: UInt64)? = nil
+    ) throws(StoreError) {
         abortion = nil
         try enter(by: bearer)
         catalog = store.catalog
@@ -49,7 +53,16 @@ package final class InteractiveGroup {
         store.context.beginTransaction()
         store.context.hasUncapturedChanges = false
         try store.statementRunner.forgetLastStatement()
+        guard store.replica.shared.isActive else { return }
+        try MigrationLease(replica: store.replica).begin(terms, mayRestart: false)
+        store.replica.shared.client?.earlierReads = earlierReads
+        if terms != .none, let (tables, commit) = earlierReads, store.replica.tally?.activity.hasChanged(tables, since: commit) == true {
+            throw .migrationMissedWrites
+        }
     }
+
+    /// Whether the next statements may fail with `needsLease` or `heldByMigration`, because their client can start its transaction again.
+    package func allowRestart(_ isAllowed: Bool) { store.replica.shared.client?.mayRestart = isAllowed }
 
     private func enter(by bearer: Bearer?) throws(StoreError) {
         try store.checkUsable()
@@ -83,6 +96,7 @@ package final class InteractiveGroup {
         let start = store.context.buffer.events.count
         do throws(StoreError) {
             let results = try store.runStatements(statements, willRun)
+            if store.replica.shared.isHolding, store.replica.shared.client?.mayRestart == true { try store.sharedSchema.checkHeldTables() }
             if dependsOnFinished, SingleRowWrite.withoutAssertion(statements).count <= 1 {
                 dependsOnFinished = !statements.isEmpty && !changedOneOtherRow(since: start)
             }
@@ -137,7 +151,9 @@ package final class InteractiveGroup {
         guard isOpen, let open else { throw abortion ?? .interrupted }
         let context = store.context
         if store.replica.shared.isHolding { try store.sharedSchema.checkHeldTables() }
-        let isCaptured = !context.hasUncapturedChanges && !store.replica.shared.hasTransaction && !store.statementRunner.hasNewStatistics
+        allowRestart(false)
+        let isMigration = store.replica.shared.hasTransaction || store.replica.shared.client?.isMigration == true
+        let isCaptured = !context.hasUncapturedChanges && !isMigration && !store.statementRunner.hasNewStatistics
         var changes: CaptureBuffer?
         if isCaptured, context.buffer.size <= Self.redoLimit, try !hasUserTriggers() { changes = context.buffer }
         let outcome = try store.finishCapture([], since: open.recorded)
@@ -159,7 +175,7 @@ package final class InteractiveGroup {
 
     /// Discards the open transaction. Call `commitFinished` next.
     package func rollBack(because error: StoreError) {
-        (store.context.bearer, store.context.visible) = (nil, nil)
+        (store.context.bearer, store.context.visible, store.replica.shared.client) = (nil, nil, nil)
         guard let open = open.take() else { return }
         if !error.isFatal, !error.isCorruptIndex, (try? rollBackToSavepoint(open)) != nil { return }
         rollBackAll(because: error, clockChanges: open.clockChanges)
@@ -192,7 +208,7 @@ package final class InteractiveGroup {
         guard !finished.isEmpty else { return .success([]) }
         guard let suspended = open.take() else { return commit() }
         // SQLite cannot commit below a savepoint, so the open transaction is taken out and then redone.
-        let (changes, handle) = (store.context.buffer, store.connection.handle)
+        let (changes, handle, client) = (store.context.buffer, store.connection.handle, store.replica.shared.client)
         let (lastRowid, lastCount) = (sqlite3_last_insert_rowid(handle), sqlite3_changes64(handle))
         do throws(StoreError) { try rollBackToSavepoint(suspended) } catch {
             abortion = error
@@ -205,6 +221,7 @@ package final class InteractiveGroup {
             try enter(by: suspended.bearer)
             try store.statementRunner.forgetLastStatement()
             try redo(changes)
+            store.replica.shared.client = client
             if lastCount == 0 { try store.statementRunner.forgetLastStatement() }
             sqlite3_set_last_insert_rowid(handle, lastRowid)
         } catch {
@@ -267,7 +284,7 @@ extension InteractiveGroup {
         by bearer: Bearer?, _ body: (InteractiveGroup) throws(StoreError) -> Void
     ) throws(StoreError) -> TransactionOutcome {
         do throws(StoreError) {
-            try begin(by: bearer)
+            try begin(by: bearer, as: store.migrations.terms)
             try body(self)
             try finish()
         } catch {

@@ -15,6 +15,7 @@ struct SharedSchemaDriver {
     func changeSchema(_ body: (DDLRunner) throws(StoreError) -> [String]) throws(StoreError) -> TransactionOutcome {
         let outcome = try store.write { () throws(StoreError) in
             context.beginTransaction()
+            replica.shared.client = nil
             let mark = context.recorder?.mark
             var result = StatementResult(rowsAffected: 0, duration: .zero)
             result.notices = try body(DDLRunner(replica))
@@ -47,11 +48,15 @@ struct SharedSchemaDriver {
 
     func runWithDDL(_ statements: [Statement], _ willRun: () -> Void) throws(StoreError) -> [StatementResult] {
         var returned = 0
-        guard replica.shared.hasTransaction || statements.contains(where: DDLRunner.isDDL) else {
-            return try store.statementRunner.run(statements, willRun, &returned)
+        let (runner, lease) = (DDLRunner(replica), MigrationLease(replica: replica))
+        guard replica.shared.hasTransaction || replica.shared.client?.isMigration == true || statements.contains(where: DDLRunner.isDDL)
+        else {
+            let results = try store.statementRunner.run(statements, willRun, &returned)
+            try lease.didRun()
+            for statement in statements { replica.shared.client?.note(statement.sql) }
+            return results
         }
         var results: [StatementResult] = []
-        let runner = DDLRunner(replica)
         for statement in statements {
             let revision = replica.schemaRevision
             // A statement that fails may change the schema too, by its rollback.
@@ -65,6 +70,7 @@ struct SharedSchemaDriver {
                 results.append(result)
                 continue
             }
+            try lease.willRun(statement)
             let notices = try runner.prepare(for: statement)
             if context.isVisibleSchemaStale || revision != replica.schemaRevision, context.visible != nil,
                 let rights = context.bearer?.rights
@@ -78,7 +84,14 @@ struct SharedSchemaDriver {
             if !notices.isEmpty, let last = results.indices.last { results[last].notices += notices }
             try runner.noticeRollback()
         }
+        try lease.didRun()
         return results
+    }
+
+    /// A migration without DDL needs a record of what it has seen too.
+    func willFinish() throws(StoreError) {
+        guard replica.shared.client?.isMigration == true, !replica.shared.hasTransaction, !context.buffer.events.isEmpty else { return }
+        try DDLRunner(replica).write([])
     }
 
     /// Ends a transaction with DDL. Its records come first in its version. Release 0.5.0 needs them in a version of their own.
@@ -109,13 +122,11 @@ struct SharedSchemaDriver {
     /// Throws if a client's transaction has written a table that another host is migrating.
     @inline(never)
     func checkHeldTables() throws(StoreError) {
-        for counts in WriteLog.counts(of: context.buffer.events) {
-            let pinned = counts.table - CaptureBuffer.firstPinned
-            guard let table = pinned < 0 ? replica.catalog.tables[counts.table].description : replica.shared.transaction?.layouts[pinned],
-                replica.shared.heldTables.contains(folded(table.wireID))
-            else { continue }
-            throw .heldByMigration
+        let isDDLHeld = replica.shared.hasTransaction && !replica.shared.isHoldFinal
+        guard isDDLHeld || MigrationLease(replica: replica).writtenTables().contains(where: replica.shared.heldTables.contains) else {
+            return
         }
+        throw .heldByMigration
     }
 
     /// Prepares the reload of the in-memory state after a rollback. Returns true if the transaction had DDL.

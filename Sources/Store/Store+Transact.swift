@@ -48,6 +48,7 @@ extension Store {
         // A single statement is only ever rolled back completely, so it needs no savepoint tracking.
         if statements.count > 1 { try connection.statement(.enlist).run() }
         if context.visible != nil { try statementRunner.forgetLastStatement() }
+        if replica.shared.isActive { try MigrationLease(replica: replica).begin(replica.shared.terms, mayRestart: true) }
         let results = try runStatements(statements, willRun)
         try check?(results)
         willRun()
@@ -58,7 +59,9 @@ extension Store {
     /// Turns what the statements of the open transaction have changed into a version. The caller commits.
     func finishCapture(_ results: [StatementResult], since mark: ChangeRecorder.Mark?) throws(StoreError) -> TransactionOutcome {
         func flush() throws(StoreError) -> TransactionOutcome { try logsWrites ? flushLogging(results) : localVersions.flush(results) }
+        if replica.shared.isActive { try sharedSchema.willFinish() }
         let outcome = try replica.shared.hasTransaction ? sharedSchema.finishSchemaChanges(flush) : flush()
+        if replica.shared.isActive { replica.shared.client = nil }
         if let version = outcome.version {
             context.recorder?.endVersion(actor, version)
         } else if let mark {

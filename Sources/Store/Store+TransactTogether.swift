@@ -18,6 +18,7 @@ public struct SharedTransaction {
     package var bearer: Bearer?
     /// Called with the results of its statements, and again if it has to be rerun. If it throws, the transaction is rolled back.
     package var accept: ResultCheck?
+    package var migration = MigrationTerms.none
 
     public init(
         _ statements: [Statement], key: RequestKey? = nil, willBegin: @escaping () -> Void = {}, willRun: @escaping () -> Void = {},
@@ -75,7 +76,7 @@ private struct TransactionGroup {
 
     mutating func run(_ transaction: SharedTransaction) {
         // A transaction with DDL shares no commit, because subscribers cannot be told the rows of a commit that changes the schema.
-        if store.replica.shared.isActive, transaction.statements.contains(where: DDLRunner.isDDL) {
+        if store.replica.shared.isActive, transaction.migration != .none || transaction.statements.contains(where: DDLRunner.isDDL) {
             commit()
             canGrow = false
         }
@@ -110,6 +111,9 @@ private struct TransactionGroup {
         }
         defer { end() }
         try store.checkUsable()
+        let isDeclared = transaction.migration != .none
+        if isDeclared { store.migrations.terms = transaction.migration }
+        defer { if isDeclared { store.migrations.terms = .none } }
         // The first transaction needs no savepoint, because a rollback loses nothing else.
         let isFirst = uncommitted.isEmpty
         let changes = store.replica.overlay.changes
@@ -227,6 +231,7 @@ extension Store {
     /// Discards the captured changes after a rollback.
     func abandonCapture() {
         context.buffer.clear()
+        replica.shared.client = nil
         if !connection.isInTransaction { context.recorder?.end() }
         context.setCapturing(true)
         replica.unwritten.invalidateOwnRanges()

@@ -30,10 +30,25 @@ package struct StoreMigrations {
         nonmutating set { replica.shared.broker = newValue }
     }
 
+    /// Applies to the transactions that begin from now on, except those of `transactTogether`, which have their own.
+    package var terms: MigrationTerms {
+        get { replica.shared.terms }
+        nonmutating set { replica.shared.terms = newValue }
+    }
+
+    /// Takes the lease for a transaction that is about to begin with these terms. It throws `leasePending` until that is granted.
+    package func takeLease(_ terms: MigrationTerms) throws(StoreError) {
+        try store.checkUsable()
+        try store.refreshStaleMemory()
+        if replica.shared.isActive { try MigrationLease(replica: replica).takeFirst(terms) }
+    }
+
     /// Grows with each commit that merges a peer's migration, or converts a column here.
     package var count: UInt64 { replica.shared.migrations }
 
     package var isHoldingTables: Bool { replica.shared.isHolding }
+    /// It holds only the tables that the migration has used.
+    package var isHoldFinal: Bool { replica.shared.isHoldFinal }
 
     /// Changes whenever `pendingVersions` may have. It is 0 while there are none.
     package var pendingRevision: UInt64 {
@@ -49,8 +64,9 @@ package struct StoreMigrations {
         return try PendingColumns(replica: replica).versions()
     }
 
-    /// Refuses the clients' writes to these tables from now on, and to no others.
-    package func hold(tables ids: [String]) {
+    /// Refuses the clients' writes to these tables from now on, and to no others. Until the hold is final, DDL is refused too.
+    package func hold(tables ids: [String], isFinal: Bool = true) {
+        replica.shared.isHoldFinal = isFinal
         replica.shared.heldTables = BytewiseSet(ids.filter { replica.options.builtIn.entry(named: $0) == nil })
         // A restore of a column may have waited.
         if ids.isEmpty { replica.shared.mayHaveWrites = true }

@@ -74,6 +74,9 @@ package protocol SQLAccess: Sendable {
 
     /// Returns access whose transactions are of this kind.
     func writing(_ kind: WriteKind) -> Self
+
+    /// The number of transactions of all clients that wait for a migration.
+    var heldTransactions: Int { get }
 }
 
 /// Runs queries on one snapshot, and reports when a table that they read has changed since that snapshot.
@@ -87,8 +90,10 @@ package protocol SnapshotWatch: AnyObject, Sendable {
 }
 
 /// What a transaction writes. It decides whether the transaction waits at the host's start, and whether a removed host accepts it.
-package enum WriteKind: Sendable {
+package enum WriteKind: Hashable, Sendable {
     case application
+    /// An application's transaction that takes the migration lease first.
+    case migration(MigrationTerms)
     /// A put or a delete of one key, which wins whatever the host has missed.
     case keys
     /// The host's own rows in the service tables.
@@ -99,6 +104,7 @@ extension SQLAccess {
     package func makeWatch(changed: @escaping @Sendable () -> Void) -> (any SnapshotWatch)? { nil }
     package func traced(under span: ActiveSpan) -> Self { self }
     package func writing(_ kind: WriteKind) -> Self { self }
+    package var heldTransactions: Int { 0 }
 }
 
 /// The rows of a query, which the consumer pulls in batches. The query is suspended between batches.

@@ -22,6 +22,9 @@ package protocol SessionSQLAccess: SQLAccess {
     /// Equals `schema().migrations`, and costs one lock.
     var migrations: UInt64 { get }
 
+    /// The number of commits that queries can see, or less.
+    var commitCount: UInt64 { get }
+
     /// The committed tables that the principal may know. A change is published before its transaction is answered.
     func schema() -> SessionSchema
 
@@ -85,6 +88,13 @@ package struct LeaseTerms: Sendable {
     /// The folded names of the tables that the transaction has read in a snapshot, with that snapshot's counts. If one has changed, the
     /// lease fails with `StoreError.serializationFailure`.
     package var reads: (tables: BytewiseSet, since: ChangeCounts)?
+    /// The same for reads outside a snapshot, with the `commitCount` before the first. They matter only to a migration.
+    package var earlierReads: (tables: BytewiseSet, since: UInt64)?
+    package var migration = MigrationTerms.none
+    /// Until `SQLTransaction.forbidRestart`, a statement may fail with `StoreError.needsLease` or `heldByMigration`.
+    package var mayRestart = false
+    /// The transaction waits for the writer until no table is held for a migration, however long that takes.
+    package var awaitsMigration = false
 
     package init(holder: String, contention: Duration) { (self.holder, self.contention) = (holder, contention) }
 }
@@ -134,6 +144,9 @@ package protocol SQLTransaction: AnyObject, Sendable {
 
     /// Only the time during which this is set counts against `LeaseTerms.contention`.
     func setWaitingForClient(_ isWaiting: Bool)
+
+    /// See `LeaseTerms.mayRestart`.
+    func forbidRestart()
 
     /// Fails the running request, or the one that waits for the writer, with `.interrupted`.
     func interrupt()

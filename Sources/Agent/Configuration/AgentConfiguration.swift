@@ -80,6 +80,8 @@ public struct AgentConfiguration: Sendable {
         package var dropRetention = Duration.seconds(7 * 86_400)
         /// `db.migrations` is `"all-hosts"`.
         package var migrationsRequireAllHosts = false
+        /// `db.version_tables`; nil for the default.
+        package var versionTables: [String]?
         /// The page cache of the write connection; if nil, see `MemoryBudget`.
         public var cacheKiB: Int?
         /// The store's options, from `[db]` and `[perf]`. `MemoryBudget` adds its limits at startup.

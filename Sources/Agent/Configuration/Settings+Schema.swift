@@ -38,5 +38,11 @@ extension Settings {
         ) { (reader, key, new) throws(ConfigurationError) in
             if let choice: MigrationChoice = try reader.choice(key) { new.database.migrationsRequireAllHosts = choice == .allHosts }
         },
+        Setting(
+            "db.version_tables", ours: true, "[\"migrations\"]", fallback: "`migrations`, and those of common tools",
+            "a transaction that writes one of these tables is a [migration](../guides/migrations.md)"
+        ) { (reader, key, new) throws(ConfigurationError) in
+            new.database.versionTables = try reader.strings(key)
+        },
     ]
 }

@@ -37,6 +37,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.sharedSchema.allowsLocalConstraints = configuration.database.allowsLocalConstraints
     runtime.store.sharedSchema.dropRetention = configuration.database.dropRetention
     runtime.store.sharedSchema.requiresAllHosts = configuration.database.migrationsRequireAllHosts
+    if let tables = configuration.database.versionTables { runtime.store.sharedSchema.versionTables = tables }
     runtime.store.sharedSchema.host = configuration.gossip.knownName
     // Lets tests reach online rebuilds with a few rows.
     if let rows = Environment.variables["PATINA_SMALL_TABLE_ROWS"].flatMap({ UInt16($0) }) {

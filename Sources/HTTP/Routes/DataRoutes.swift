@@ -9,7 +9,7 @@ extension APIHandler {
     func handleTransaction(_ call: Route.Call) throws {
         let (request, query, exchange, limit, permit) = (call.request, call.query, call.exchange, call.limit, call.permit)
         let (timeout, blobs) = (try query.timeout(), try query.blobForm())
-        let wait = try DurableWait(query)
+        let (wait, migration) = (try DurableWait(query), try query.migration())
         // Invalid UTF-8 has already been replaced with U+FFFD, which could make two different keys equal.
         let key = request.head.value(of: "idempotency-key").map { $0.unicodeScalars.contains("\u{FFFD}") ? nil : RequestKey($0) }
         if case .some(nil) = key {
@@ -33,10 +33,11 @@ extension APIHandler {
         guard !statements.isEmpty else {
             return exchange.respond(transactionFailure(400, "at least 1 statement is required", .badRequest, inline: inlineCodes))
         }
-        guard limit.enter() else { return exchange.respond(.overloaded) }
+        guard limit.enter(besides: defaultWriter.heldTransactions) else { return exchange.respond(.overloaded) }
         let started = ContinuousClock.now
         var writer = call.bearer == nil ? defaultWriter : sql(for: call)
         if let span = call.span { writer = writer.traced(under: span) }
+        if migration != .none { writer = writer.writing(.migration(migration)) }
         let cancel = writer.transact(statements, key: key ?? nil, timeout: timeout ?? nil) { [self, permit, share] result in
             defer { withExtendedLifetime(permit) {} }
             limit.leave()

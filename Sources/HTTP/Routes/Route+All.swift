@@ -26,6 +26,9 @@ extension Route {
                     "wait_timeout", "Seconds after which the agent responds without enough confirmations",
                     #""type": "number", "minimum": 0, "maximum": 3600"#),
                 .init(
+                    "migration", "Take the migration lease first; force also goes ahead without unreachable hosts",
+                    #""type": "string", "enum": ["true", "false", "force"]"#),
+                .init(
                     "idempotency-key", in: .header, "A transaction that is sent again with the same key runs only once",
                     #""type": "string", "minLength": 1, "maxLength": 255, "pattern": "^[!-~]+$""#),
             ],

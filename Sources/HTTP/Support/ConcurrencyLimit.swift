@@ -8,8 +8,11 @@ final class ConcurrencyLimit: Sendable {
     init(_ maximum: Int) { self.maximum = maximum }
 
     /// Takes a slot, which `leave()` releases. Returns false if all slots are taken.
-    func enter() -> Bool {
-        if current.add(1, ordering: .relaxed).newValue <= maximum { return true }
+    ///
+    /// - Parameter exempt: the number of requests that have a slot but do not count, because they wait under a limit of their own.
+    func enter(besides exempt: @autoclosure () -> Int = 0) -> Bool {
+        let taken = current.add(1, ordering: .relaxed).newValue
+        if taken <= maximum || taken - exempt() <= maximum { return true }
         leave()
         return false
     }

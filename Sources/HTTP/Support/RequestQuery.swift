@@ -1,5 +1,6 @@
 import PatinaJSON
 import PatinaProtocol
+import PatinaStore
 import PatinaWeb
 
 /// Parses and validates a request's query parameters. Unknown parameters are ignored, and the first of repeated ones wins.
@@ -64,6 +65,15 @@ struct RequestQuery: Sendable {
         case "true": return true
         case "false": return false
         case let text?: throw Malformed(name: name, value: text, expected: "true or false")
+        }
+    }
+
+    func migration() throws(Malformed) -> MigrationTerms {
+        switch value("migration") {
+        case nil, "false": return .none
+        case "true": return .declared
+        case "force": return .forced
+        case let text?: throw Malformed(name: "migration", value: text, expected: "true, false or force")
         }
     }
 

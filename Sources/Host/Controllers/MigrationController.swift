@@ -4,43 +4,30 @@ import PatinaStore
 /// Takes the migration lease for this host's transactions, and holds this host's writes for those of other hosts
 /// (`docs/internals/schema.md`).
 final class MigrationController: Controller {
-    /// This host's promise to another one.
-    private struct Hold {
-        let holder: ActorID
-        var attempt: UInt64
-        var tables: [String]
-        var until: Instant
-        /// The holder's versions that this host should have before the migration.
-        var earlier = VersionSets()
-        /// Nil until the store holds the tables and has looked at its writes.
-        var missed: MigrationClaim.Missed?
-        /// The holder has ended its attempt. The hold lasts until this version of it is applied.
-        var isReleased = false
-        var awaited: UInt64 = 0
-    }
-
     /// How often a request is repeated while its answer is awaited, and while it only renews the hold.
     private static let (askingInterval, renewalInterval) = (Duration.milliseconds(100), Duration.seconds(2))
-    /// The ledger has no input of its own, so it is polled while a migration is in transit.
-    private static let arrivalInterval = Duration.milliseconds(10)
-    /// The longest hold without a word from the holder.
-    private static let holdLimit = Duration.seconds(30)
-    /// Holds are kept this long for a retry, in addition to twice the time that the transaction took.
-    private static let retryTime = Duration.seconds(3)
-    /// The retry may never come, so that time ends before the writes that wait for it fail.
-    private static let retryLimit = Duration.seconds(30)
+    /// The ledger has no input of its own, so it is polled while versions are in transit.
+    private static let arrivalInterval = Duration.milliseconds(5)
+    /// The longest time for which a transaction keeps the lease before its commit.
+    private static let totalLimit = Duration.seconds(300)
 
     private var own: LeaseAttempt?
     private var attempts: UInt64 = 0
     private var nextRequest = Instant.zero
-    private var hold: Hold?
+    /// The member that did not hold its writes in time for the last attempt. It is asked alone first, so that the others need not wait.
+    private var busyMember: ActorID?
+    /// The last version of this host when its last attempt ended.
+    private var lastVersion: UInt64 = 0
+    private var hold: MigrationHold?
     /// A request that was overtaken by its release must not start a hold.
     private var lastRelease: (holder: ActorID, attempt: UInt64)?
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
-        case .migrationClaimed(let claim): begin(claim, in: context)
-        case .migrationEnded(let version): if !isKept { end(awaiting: version, in: context) }
+        case .migrationClaimed(let claim): begin(claim, since: context.now, in: context)
+        case .migrationEnded(let version):
+            lastVersion = version
+            end(awaiting: version, in: context)
         case .notified(.lease(let message)): receive(message, in: context)
         case .timer: break
         default: return
@@ -59,9 +46,11 @@ final class MigrationController: Controller {
         case .request(let request): answer(request, of: message, in: context)
         case .release(let version):
             lastRelease = (message.sender, message.attempt)
-            guard var held = hold, held.holder == message.sender, held.attempt <= message.attempt else { return }
-            (held.isReleased, held.awaited, held.until) = (true, max(held.awaited, version), context.now + Self.holdLimit)
-            hold = held
+            if hold?.holder == message.sender { hold?.release(attempt: message.attempt, version: version, now: context.now) }
+        case .answer where own == nil:
+            // The member still waits for the outcome, which this host may have been unable to tell before it stopped.
+            let head = context.node.ledger.head(of: context.node.configuration.actor)
+            send(.release(version: max(head, lastVersion)), message.attempt, to: message.sender, in: context)
         case .answer, .taken:
             guard own?.number == message.attempt, let place = own?.members.firstIndex(where: { $0.actor == message.sender }) else { return }
             own?.members[place].reply = message.content
@@ -70,35 +59,57 @@ final class MigrationController: Controller {
 
     // MARK: This host's migrations
 
-    private var isKept: Bool { if case .kept = own?.phase { true } else { false } }
-
-    private func begin(_ claim: MigrationClaim, in context: any ControllerContext) {
-        guard hold == nil else { return context.emit(.migration(.decided(.failure(.otherMigration)))) }
+    /// - Parameter start: when the claim was first made. It is repeated until the members' writes have arrived.
+    private func begin(_ claim: MigrationClaim, since start: Instant, in context: any ControllerContext) {
+        func refuse(_ error: StoreError) {
+            end(awaiting: 0, in: context)
+            context.emit(.migration(.decided(.failure(error), claim.stage)))
+        }
+        guard hold == nil else { return refuse(.otherMigration) }
         let (node, peers) = (context.node, context.schemaPeers())
-        let absent = peers.filter { !$0.isPresent }.map(\.name)
-        guard absent.isEmpty || !context.settings.store.sharedSchema.requiresAllHosts else { return refuse(without: absent, in: context) }
+        if let error = refusal(of: claim, without: peers.filter { !$0.isPresent }.map(\.name), in: context) { return refuse(error) }
+        let present = peers.filter(\.isPresent)
+        // An older member would go on holding all tables, and report any write to them at the commit.
+        if claim.stage == .late, !present.allSatisfy({ $0.features.contains(.leaseStages) }) {
+            return context.emit(.migration(.decided(.success(MigrationClaim.Grant(notices: [], peers: [], holding: [])), .late)))
+        }
+        let silent = Set(own?.phase == .granted ? own?.members.filter { $0.reply == nil }.map(\.actor) ?? [] : [])
+        var members = present.compactMap { peer in
+            peer.actor.map { LeaseAttempt.Member(actor: $0, name: peer.name, wasSilent: silent.contains($0)) }
+        }
+        let isProbe = claim.stage == .first && members.count > 1 && members.contains { $0.actor == busyMember }
+        if isProbe { members.removeAll { $0.actor != busyMember } }
         attempts += 1
+        let hasLease = own?.phase == .granted
         own = LeaseAttempt(
-            number: node.configuration.generation << 32 &+ attempts, holder: node.configuration.actor, claim: claim, began: context.now,
-            members: peers.filter(\.isPresent).compactMap { peer in peer.actor.map { LeaseAttempt.Member(actor: $0, name: peer.name) } })
+            number: node.configuration.generation << 32 &+ attempts, holder: node.configuration.actor, claim: claim, began: start,
+            members: members, hasLease: hasLease, isProbe: isProbe)
         nextRequest = context.now
     }
 
     private func advanceAttempt(in context: any ControllerContext) {
+        if let attempt = own, attempt.phase == .asking, attempt.awaitsWrites {
+            var claim = attempt.claim
+            claim.seen = context.node.ledger.completeVersions
+            // The members need time to answer again, before they would count as silent.
+            if claim.seen != attempt.claim.seen, context.now - attempt.began < LeaseAttempt.silence / 2 {
+                begin(claim, since: attempt.began, in: context)
+            }
+            context.wake(self, at: context.now + Self.arrivalInterval)
+        }
         if own?.phase == .asking, let decision = own?.decision(at: context.now) { carryOut(decision, in: context) }
         guard let attempt = own else { return }
-        if case .kept(let until) = attempt.phase {
-            guard context.now < until else { return end(awaiting: 0, in: context) }
-            context.wake(self, at: until)
-        }
+        // The commit asks the members again, and fails if they have written its tables since.
+        if attempt.claim.stage != .commit, context.now - attempt.began >= Self.totalLimit { return end(awaiting: 0, in: context) }
         if context.now >= nextRequest {
             let isAsking = attempt.phase == .asking
             let earlier = context.node.ledger[attempt.holder]?.complete ?? IntervalSet()
-            let vectorReceivers = isAsking ? attempt.vectorReceivers : 0
+            let vectorReceivers = isAsking && attempt.claim.stage != .late ? attempt.vectorReceivers : 0
+            let duration = attempt.claim.stage == .commit ? MigrationHold.finalLimit : LeaseAttempt.duration
             for (place, member) in attempt.members.enumerated() where !isAsking || member.reply != .answer(.granted) {
                 var request = LeaseMessage.Request(
                     tables: attempt.claim.tables, seen: attempt.claim.seen[member.actor] ?? IntervalSet(), earlier: earlier,
-                    duration: LeaseAttempt.duration)
+                    duration: duration)
                 if place < vectorReceivers { request.vector = attempt.claim.seen }
                 send(.request(request), attempt.number, to: member.actor, in: context)
             }
@@ -108,37 +119,43 @@ final class MigrationController: Controller {
     }
 
     private func carryOut(_ decision: LeaseAttempt.Decision, in context: any ControllerContext) {
+        guard let attempt = own else { return }
         switch decision {
         case .refused(let error, let member):
-            if error == .migrationMissedWrites, let duration = own?.claim.duration {
-                own?.phase = .kept(until: context.now + min(Self.retryTime + duration * 2, Self.retryLimit))
-            } else {
-                end(awaiting: 0, in: context)
-            }
+            end(awaiting: 0, in: context)
+            if error == .migrationTimedOut { busyMember = attempt.members.first { $0.name == member }?.actor }
             context.log(error == .migrationTimedOut ? .warning : .info, "\(error)", member.map { ["host": $0] } ?? [:])
-            context.emit(.migration(.decided(.failure(error))))
+            context.emit(.migration(.decided(.failure(error), attempt.claim.stage)))
+        case .granted where attempt.isProbe:
+            busyMember = nil
+            begin(attempt.claim, since: context.now, in: context)
         case .granted(let silent):
             let missing = silent + context.schemaPeers().filter { !$0.isPresent && !silent.contains($0.name) }.map(\.name)
-            guard missing.isEmpty || !context.settings.store.sharedSchema.requiresAllHosts else {
+            if let error = refusal(of: attempt.claim, without: missing, in: context) {
                 end(awaiting: 0, in: context)
-                return refuse(without: missing, in: context)
+                return context.emit(.migration(.decided(.failure(error), attempt.claim.stage)))
             }
-            own?.phase = .committing
+            own?.phase = .granted
             let notice =
                 "the migration went ahead without \(Self.list(missing)), which cannot be reached. Writes there that it has missed will be "
                 + "reported by `patina schema unseen`"
             let grant = MigrationClaim.Grant(
                 notices: missing.isEmpty ? [] : [notice], peers: context.schemaPeers().compactMap(\.actor),
-                holding: own?.members.filter { $0.reply != nil }.map(\.actor) ?? [])
-            context.emit(.migration(.decided(.success(grant))))
+                holding: attempt.members.filter { $0.reply != nil }.map(\.actor))
+            context.emit(.migration(.decided(.success(grant), attempt.claim.stage)))
         }
     }
 
-    private func refuse(without hosts: [String], in context: any ControllerContext) {
+    private func refusal(of claim: MigrationClaim, without hosts: [String], in context: any ControllerContext) -> StoreError? {
+        guard !hosts.isEmpty, !claim.waivesAbsentHosts else { return nil }
+        let isStrict = context.settings.store.sharedSchema.requiresAllHosts
+        guard isStrict || context.view.isIsolated else { return nil }
         let text =
-            "the migration was rolled back, because \(Self.list(hosts)) cannot be reached and db.migrations is \"all-hosts\": retry when "
-            + "all hosts are up, or run `patina cluster remove NAME` for those that are gone for good"
-        context.emit(.migration(.decided(.failure(StoreError(StoreErrorDetail(.notPossibleNow), text)))))
+            "the migration was rolled back, because \(Self.list(hosts)) cannot be reached and "
+            + (isStrict ? "db.migrations is \"all-hosts\"" : "this host is isolated")
+            + ": retry when they are up, run `patina cluster remove NAME` for those that are gone for good, or go ahead without them with "
+            + "?migration=force or patina.migration = force"
+        return StoreError(StoreErrorDetail(.notPossibleNow), text)
     }
 
     private static func list(_ names: [String]) -> String {
@@ -155,24 +172,20 @@ final class MigrationController: Controller {
 
     private func answer(_ request: LeaseMessage.Request, of message: LeaseMessage, in context: any ControllerContext) {
         let (sender, attempt) = (message.sender, message.attempt)
-        if let lastRelease, lastRelease.holder == sender, lastRelease.attempt == attempt { return }
-        if let mine = own, mine.phase == .asking, sender < mine.holder {
+        if let lastRelease, lastRelease.holder == sender, lastRelease.attempt >= attempt, lastRelease.attempt - attempt < 1 << 32 { return }
+        if let mine = own, mine.phase == .asking, !mine.hasLease, sender < mine.holder {
             carryOut(.refused(.otherMigration, by: "\(sender)"), in: context)
         }
         if let other = own?.holder ?? hold?.holder, other != sender { return send(.taken(by: other), attempt, to: sender, in: context) }
-        let until = context.now + min(request.duration, Self.holdLimit)
         if let held = hold, held.attempt >= attempt {
             guard held.attempt == attempt else { return }
-            hold?.until = until
+            hold?.renew(for: request.duration, now: context.now)
             return reply(in: context)
         }
-        // The tables of the holder's previous migration stay held until that is applied.
-        var held = Hold(holder: sender, attempt: attempt, tables: BytewiseSet(request.tables + (hold?.tables ?? [])).sorted(), until: until)
-        held.earlier.insert(request.earlier, of: sender)
-        held.awaited = hold?.awaited ?? 0
+        let held = MigrationHold(request, of: message, after: hold, now: context.now)
         hold = held
-        context.write(.urgent) { [tables = held.tables] store, _ throws(StoreError) in
-            store.migrations.hold(tables: tables)
+        context.write(.urgent) { [tables = held.tables, isFinal = held.isFinal] store, _ throws(StoreError) in
+            store.migrations.hold(tables: tables, isFinal: isFinal)
             // A writer that has stopped cannot answer for the versions that it has handed over.
             var others = VersionSets()
             if let vector = request.vector {
@@ -191,26 +204,35 @@ final class MigrationController: Controller {
 
     private func reply(in context: any ControllerContext) {
         guard let hold, !hold.isReleased else { return }
-        let answer: LeaseMessage.Answer =
-            switch hold.missed {
-            case nil: .busy
-            case .migration: .unseenMigration
-            case .writes: .unseenWrites
-            case .nothing: context.node.ledger.hasApplied(hold.earlier) ? .granted : .behind
-            }
-        send(.answer(answer), hold.attempt, to: hold.holder, in: context)
+        send(.answer(hold.answer(context.node.ledger)), hold.attempt, to: hold.holder, in: context)
     }
 
     private func advanceHold(in context: any ControllerContext) {
-        guard let held = hold else { return }
-        let hasArrived = held.isReleased && (held.awaited == 0 || context.node.ledger.isComplete(held.holder, held.awaited))
-        guard hasArrived || context.now >= held.until else {
-            return context.wake(self, at: held.isReleased ? context.now + Self.arrivalInterval : held.until)
+        guard var held = hold else { return }
+        let hasArrived = held.advance(to: context.now, context.node.ledger)
+        var isGone = false
+        if held.takeReminder(at: context.now) {
+            isGone = !context.hostStates().contains { $0.member.member.record.actor == held.holder && !$0.isReplaced }
+            reply(in: context)
+        }
+        guard hasArrived || isGone || context.now >= held.until else {
+            hold = held
+            let isInTransit = held.isReleased && context.now - held.since < MigrationHold.reportTime
+            return context.wake(self, at: min(held.until, context.now + (isInTransit ? Self.arrivalInterval : Self.askingInterval * 5)))
         }
         if !hasArrived {
             context.log(.warning, "resuming writes without the migration for which they were held", ["host": "\(held.holder)"])
         }
         hold = nil
-        context.write(.urgent) { store, _ in store.migrations.hold(tables: []) }
+        context.write(.urgent) { store, _ in store.migrations.hold(tables: [], isFinal: false) }
+    }
+
+    func symptoms(in context: any ControllerContext) -> [Symptom] {
+        guard let hold, hold.isFinal, context.now - hold.since >= MigrationHold.reportTime else { return [] }
+        let host = context.node.member(hold.holder)?.attributes.host ?? "\(hold.holder)"
+        let text =
+            "this host holds writes to \(Self.list(hold.tables.map { String($0.prefix { $0 != "@" }) })) until it has the outcome of a "
+            + "migration on \(host): start or reconnect that host, or remove it if it is gone for good"
+        return [Symptom(.unapplied, text, about: "migration")]
     }
 }

@@ -204,7 +204,7 @@ extension Symptom {
     package static let unseenSubject = "unseen writes"
 
     fileprivate init(_ unseen: UnseenWriteSummary) {
-        let verb = !unseen.isConversion ? "dropped" : unseen.column == nil ? "replaced" : "converted"
+        let verb = !unseen.isConversion ? "dropped" : unseen.column == nil ? "used" : "converted"
         let object = unseen.column.map { "column \(unseen.table).\($0)" } ?? "table \(unseen.table)"
         let text =
             "the schema change \(unseen.changeID) \(verb) \(object) without seeing "

@@ -21,7 +21,7 @@ package enum HostOutput {
 
     package enum Migration {
         /// The result for the store's `MigrationClaim.Broker`.
-        case decided(Result<MigrationClaim.Grant, StoreError>)
+        case decided(Result<MigrationClaim.Grant, StoreError>, MigrationClaim.Stage)
         /// Send a reliable message to another member.
         case send([UInt8], to: Address)
     }

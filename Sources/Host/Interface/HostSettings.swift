@@ -39,7 +39,7 @@ package struct HostSettings: Sendable {
             .pauses, .clusterRecords, .offers, .chunkParts, .healthReports, .clusterIdentity, .positions, .datagramCopies,
         ]
         if sync.copyBytes > 0 { features.insert(.snapshots) }
-        if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations]) }
+        if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations, .leaseStages]) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
         if runsControllers, mutant != .builtInsQueued { features.insert(.builtInsFirst) }
         if runsControllers { features.insert(.standings) }

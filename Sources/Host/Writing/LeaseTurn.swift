@@ -33,9 +33,11 @@ package final class LeaseTurn<Driver: LeaseDriver> {
 
     package var admitsLease: Bool { schedule.admits(at: driver.now) }
 
-    package func begin(by bearer: Bearer?) throws(StoreError) {
+    package func begin(
+        by bearer: Bearer?, as terms: MigrationTerms = .none, earlierReads: (tables: BytewiseSet, since: UInt64)? = nil
+    ) throws(StoreError) {
         handle(.began)
-        try group.begin(by: bearer)
+        try group.begin(by: bearer, as: terms, earlierReads: earlierReads)
     }
 
     /// Runs a request of the open lease. Its client may see the result at once. If `group.isOpen` is false afterwards, call `fail` instead.

@@ -16,7 +16,10 @@ extension PostgresSession {
         case (.utility(let entry), _):
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
-        case (.definition(let entry), _): outcome = try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) }
+        case (.definition(let entry), _):
+            outcome = try restartingForMigrations { try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) } }
+        case (_, let plan?) where plan.writes:
+            outcome = try restartingForMigrations { try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll) }
         case (_, let plan?): outcome = try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll)
         case (_, nil): outcome = .done("")
         }
@@ -72,7 +75,10 @@ extension PostgresSession {
         if plan.locksRows || transaction.isRepeatable, !transaction.holdsWriter, try !isWholeTransaction() {
             if plan.locksRows { try takeWriter() } else { try isolate(plan) }
         }
-        guard let handle = transaction.handle else { return try readCommitted(statement, plan, encoder: encoder) }
+        guard let handle = transaction.handle else {
+            if transaction.isExplicit { noteRead(of: plan) }
+            return try readCommitted(statement, plan, encoder: encoder)
+        }
         guard plan.revision == schemaRevision else { throw StoreError.outdatedPlan }
         guard transaction.holdsWriter else { return stream(statement, binding: plan.binding, in: handle, encoder: encoder) }
         do {
@@ -179,7 +185,8 @@ extension PostgresSession {
         shared.statistics.writes.add(1, ordering: .relaxed)
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
-            let sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql
+            var sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql
+            if variables.effective.migration != .none { sql = sql.writing(.migration(variables.effective.migration)) }
             let conditions = WriteConditions(revision: revision, accept: accept)
             results = try waitForWriter(binding: binding) { sql.transact(statements, if: conditions, answer: $0) }.results
         } else {

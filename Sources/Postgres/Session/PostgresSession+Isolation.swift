@@ -20,12 +20,16 @@ extension PostgresSession {
         }
         awaitIdentities()
         var terms = LeaseTerms(holder: connection.clientName, contention: endpoint.leaseTimeout)
+        terms.migration = variables.effective.migration
+        if terms.migration == .none, transaction.restartCause == .needsLease { terms.migration = .declared }
+        (terms.mayRestart, terms.awaitsMigration) = (transaction.mayRestart, transaction.restartCause == .heldByMigration)
         let snapshot = transaction.handle
+        terms.earlierReads = transaction.earlierReads
         if let snapshot {
             guard let counts = snapshot.changeCounts, transaction.readTables.count <= PostgresLimits.readNames else {
                 throw StoreError.serializationFailure
             }
-            terms.reads = (transaction.readTables, counts)
+            (terms.reads, terms.earlierReads) = ((transaction.readTables, counts), (transaction.readTables, counts.commits))
         }
         // A rollback to an earlier savepoint must not give up the lease, because the transaction would then see newer data.
         let savepoints = transaction.isRepeatable ? transaction.savepoints.indices : 0..<0
@@ -45,6 +49,44 @@ extension PostgresSession {
             transaction.earlierSnapshot = snapshot
         } else {
             snapshot?.rollBack()
+        }
+    }
+
+    /// Runs a statement. If it is the first to need the writer, it can start again after waiting for the migration lease, or for another
+    /// host's migration.
+    func restartingForMigrations(_ statement: () throws -> StatementOutcome) throws -> StatementOutcome {
+        guard transaction.handle == nil else { return try statement() }
+        transaction.mayRestart = true
+        defer {
+            (transaction.mayRestart, transaction.restartCause) = (false, nil)
+            if transaction.holdsWriter { transaction.handle?.forbidRestart() }
+        }
+        let sequenceChanges = sequences.changeCount
+        while true {
+            do { return try statement() } catch let error as StoreError where error == .needsLease || error == .heldByMigration {
+                guard transaction.holdsWriter, transaction.restartCause != .needsLease, transaction.restartCause != error else {
+                    throw error
+                }
+                releaseHandle()
+                sequences.discardChanges(after: sequenceChanges)
+                transaction.restartCause = error
+                try takeWriter()
+            }
+        }
+    }
+
+    /// A transaction that is declared to be a migration takes the lease before it reads anything.
+    func beginDeclaredMigration() throws {
+        guard variables.effective.migration != .none, !transaction.isReadOnly, mayTakeWriter, schema.isShared else { return }
+        try takeWriter()
+        transaction.migrations = schema.migrations
+    }
+
+    /// Remembers a query that has run outside a snapshot and before the writer.
+    func noteRead(of plan: StatementPlan) {
+        if transaction.earlierReads == nil { transaction.earlierReads = ([], sql.commitCount) }
+        for name in plan.tables where transaction.earlierReads?.tables.count ?? 0 <= PostgresLimits.readNames {
+            transaction.earlierReads?.tables.insert(name)
         }
     }
 

@@ -114,6 +114,7 @@ extension PostgresSession {
             transaction.block = .explicit
             transaction.migrations = transaction.migrations ?? sql.migrations
             for (name, value) in try Self.characteristics(node.nodes("options")) { try setCharacteristic(name, to: value) }
+            try beginDeclaredMigration()
             return .done(node.string("kind") == "TRANS_STMT_BEGIN" ? "BEGIN" : "START TRANSACTION")
         case "TRANS_STMT_COMMIT": return try end(commits: transaction.block != .failed, chains: node.flag("chain"))
         case "TRANS_STMT_ROLLBACK": return try end(commits: false, chains: node.flag("chain"))
@@ -158,6 +159,7 @@ extension PostgresSession {
             openTransaction(.explicit)
             transaction.migrations = sql.migrations
             (transaction.isolation, transaction.isReadOnly) = (isolation, isReadOnly)
+            try beginDeclaredMigration()
         }
         return .done(tag)
     }

@@ -108,7 +108,8 @@ struct SessionVariable: Sendable {
         lc_numeric|C|text|d;lc_time|C|text|d;lock_timeout|0|ms|f;log_min_duration_statement|-1|text|f;log_statement|none|text|f
         maintenance_work_mem|64MB|text|f;max_connections|100|int|c;max_function_args|100|int|c;max_identifier_length|63|int|c
         max_index_keys|32|int|c;max_parallel_workers_per_gather|0|int|f;max_prepared_transactions|0|int|c
-        password_encryption|scram-sha-256|text|f;patina.dialect|postgres|postgres,sqlite|f;plan_cache_mode|auto|text|f;port|5432|int|c
+        password_encryption|scram-sha-256|text|f;patina.dialect|postgres|postgres,sqlite|f;patina.migration|off|off,on,force|f
+        plan_cache_mode|auto|text|f;port|5432|int|c
         quote_all_identifiers|off|bool|d;random_page_cost|4|text|f;role|none|text|f;row_security|on|bool|f
         search_path|"$user", public|names|f;server_encoding|UTF8|text|cr;server_version|\(serverVersion)|text|cr
         server_version_num|140013|int|c;session_authorization||text|r;session_replication_role|origin|origin,replica,local|d

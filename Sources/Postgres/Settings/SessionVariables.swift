@@ -16,6 +16,7 @@ struct SessionVariables {
         var idleInTransactionTimeout: Duration?
         var isolation = "read committed"
         var isReadOnly = false
+        var migration = MigrationTerms.none
         var sendsNotices = true
         var sendsWarnings = true
         /// The values of all settings on which a translation depends.
@@ -142,6 +143,7 @@ struct SessionVariables {
         (new.idleTimeout, new.idleInTransactionTimeout) = (timeout("idle_session_timeout"), timeout("idle_in_transaction_session_timeout"))
         new.isolation = text("default_transaction_isolation")
         new.isReadOnly = text("default_transaction_read_only") == "on"
+        new.migration = ["on": .declared, "force": .forced][text("patina.migration")] ?? .none
         new.sendsWarnings = text("client_min_messages") != "error"
         new.sendsNotices = new.sendsWarnings && text("client_min_messages") != "warning"
         let keys = ["timezone", "intervalstyle", "datestyle", "extra_float_digits", "bytea_output", "patina.dialect", "search_path"]

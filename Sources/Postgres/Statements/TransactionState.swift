@@ -1,6 +1,7 @@
 import PatinaAccess
 import PatinaCore
 import PatinaPostgresWire
+import PatinaStore
 import PatinaTracing
 
 /// What a session knows about its current transaction.
@@ -52,6 +53,12 @@ struct TransactionState {
     var holdsWriter = false
     /// The `StatementPlan.tables` of the queries in its snapshot.
     var readTables: BytewiseSet = []
+    /// The same outside a snapshot, with the `commitCount` before the first. A migration must not rely on outdated reads.
+    var earlierReads: (tables: BytewiseSet, since: UInt64)?
+    /// Nothing is lost if the running statement gives up the writer and starts again.
+    var mayRestart = false
+    /// Why it has done so.
+    var restartCause: StoreError?
     /// The snapshot that the lease has replaced, if cursors still read from it.
     var earlierSnapshot: (any SQLTransaction)?
     var savepoints: [Savepoint] = []

@@ -25,6 +25,9 @@ extension PostgresError {
             self.init(failure.code, failure.message)
         } else if let error = error as? StoreError {
             self = error.detail.map { Self.describe($0, error.description, schema()) } ?? .init(Self.state(of: error), error.description)
+            if error == .migrationMissedWrites {
+                hint = "Set patina.migration = on for migration tools, for example with options=-c%20patina.migration=on in the URL."
+            }
         } else {
             self.init("XX000", "\(error)")
         }

@@ -1,6 +1,8 @@
 extension MemberFeatures {
     /// The member applies a version with both DDL and rows, keeps the writes that a drop had not seen, and answers a `LeaseMessage`.
     package static let migrations = MemberFeatures(rawValue: 1 << 25)
+    /// The member holds only the tables of a host's latest request for the migration lease.
+    package static let leaseStages = MemberFeatures(rawValue: 1 << 32)
 }
 
 /// A message between a host that migrates and a member whose writes it needs held (`docs/internals/schema.md`).

@@ -45,7 +45,9 @@ extension NodeDriver {
             if view.isReady { link.ready.complete(()) }
         case .publishHosts(let changes): link.board.publish(changes)
         case .migration(.send(let bytes, let address)): transmit(bytes, to: address)
-        case .migration(.decided(let decision)): running?.writer.migrations.decide(decision)
+        case .migration(.decided(let decision, let stage)):
+            running?.writer.migrations.decide(decision, at: stage)
+            if stage == .first { running?.writer.updateState { $0.queue.unparkMigrations() } }
         case .report: if ownHealth.findings != nil { report() }
         case .log(let level, let text, let metadata): logger.log(host: level, text, metadata)
         }

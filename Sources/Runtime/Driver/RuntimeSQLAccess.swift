@@ -20,6 +20,7 @@ struct RuntimeSQLAccess: SQLAccess {
 
     func traced(under span: ActiveSpan) -> Self { Self(node: node, bearer: bearer, parentSpan: span, kind: kind) }
     func writing(_ kind: WriteKind) -> Self { Self(node: node, bearer: bearer, parentSpan: parentSpan, kind: kind) }
+    var heldTransactions: Int { node.writer.state.withLock { $0.queue.parkedCount } }
 
     func transact(_ statements: [Statement], timeout: Duration?) async throws(StoreError) -> TransactionOutcome {
         try await node.transact(statements, kind, by: bearer, timeout: timeout, span: parentSpan.map(CommitSpan.init))

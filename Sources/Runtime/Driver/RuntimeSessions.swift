@@ -21,13 +21,15 @@ extension RuntimeSQLAccess: SessionSQLAccess {
 
     var migrations: UInt64 { node.writer.schemas.migrations }
 
+    var commitCount: UInt64 { node.readers.source.activity?.commitCount ?? 0 }
+
     func schema() -> SessionSchema { node.writer.schemas.current.visible(to: bearer) }
 
     func transact(
         _ statements: [Statement], if conditions: WriteConditions,
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) -> @Sendable () -> Void {
-        node.transact(statements, by: bearer, if: conditions, timeout: nil, span: parentSpan.map(CommitSpan.init), answer: answer)
+        node.transact(statements, kind, by: bearer, if: conditions, timeout: nil, span: parentSpan.map(CommitSpan.init), answer: answer)
     }
 
     func queryOnThisThread(_ statement: Statement, into sink: any RowSink, started: (@escaping @Sendable () -> Void) -> Void) {

@@ -31,6 +31,7 @@ final class TransactionMailbox: SQLTransaction {
         var schema: SessionSchema
         var abortion: StoreError?
         var isRollingBack = false
+        var isRestartForbidden = false
         var commitSpan: CommitSpan?
         var changeCounts: ChangeCounts?
         /// The time spent waiting for the client that `takeClientWait` has not returned yet, and the start of the current wait.
@@ -88,6 +89,10 @@ final class TransactionMailbox: SQLTransaction {
             state.waitingSince = isWaiting ? now : nil
         }
     }
+
+    func forbidRestart() { state.withLock { $0.isRestartForbidden = true } }
+
+    var isRestartForbidden: Bool { state.withLock { $0.isRestartForbidden } }
 
     func interrupt() {
         let (withdraw, waiting) = state.withLock { state -> ((@Sendable () -> Void)?, Request?) in

@@ -44,6 +44,7 @@ struct WriteLease: Sendable {
         mailbox.setWithdrawal { [writer] in writer.cancel(id) }
         var job = WriterJob(id: id, timeout: nil, work: .lease(self)) { [mailbox] in mailbox.end(because: $0, isAnswered: false) }
         job.leaseHolder = terms.holder
+        if terms.migration != .none { job.kind = .migration(terms.migration) }
         writer.submit(job, to: .local)
     }
 
@@ -51,7 +52,7 @@ struct WriteLease: Sendable {
         mailbox.setWithdrawal(nil)
         var ending = Ending(lease: self)
         do throws(StoreError) {
-            try turn.begin(by: mailbox.bearer)
+            try turn.begin(by: mailbox.bearer, as: terms.migration, earlierReads: terms.earlierReads)
             if let (tables, counts) = terms.reads, try turn.group.mayHaveChanged(tables, since: counts) { throw .serializationFailure }
             try serve(turn, store, &ending.last)
             if case .commit(let participant?, _) = ending.last {
@@ -72,11 +73,16 @@ struct WriteLease: Sendable {
         if writer.schemas.revision(of: store) == nil { schema = try writer.schemas.read(store, after: schema) }
         mailbox.publish(schema)
         var budget = LeaseBudget(contention: terms.contention, turn: writer.bounds.turn, now: .now)
+        var mayRestart = terms.mayRestart
         while true {
             let check = Instant.now + LeaseBudget.checkInterval
             let request = try mailbox.next(until: min(check, turn.schedule.deadline ?? check), entering: writer.gate, turn: budget.turn)
             if request == nil { try turn.wait() }
-            let (isWanted, hasWrites, isEnding) = writer.state.withLock { (!$0.queue.isEmpty, $0.queue.hasWrites, $0.isEnding) }
+            // The writes of all other hosts wait for a migration.
+            let isHolding = writer.migrations.isUsed
+            let (isWanted, hasWrites, isEnding) = writer.state.withLock {
+                (isHolding || !$0.queue.isEmpty, isHolding || $0.queue.hasWrites, $0.isEnding)
+            }
             budget.waited(
                 until: .now, isWanted: isWanted || isEnding || turn.group.delaysSubscribers, isUrgent: hasWrites || isEnding,
                 clientWait: isEnding ? nil : mailbox.takeClientWait(), hasRequest: request != nil)
@@ -88,6 +94,10 @@ struct WriteLease: Sendable {
                 throw isEnding ? .closed : excess
             }
             guard let request else { continue }
+            if mayRestart {
+                mayRestart = !mailbox.isRestartForbidden
+                turn.group.allowRestart(mayRestart)
+            }
             let result = run(request, turn)
             mailbox.finishRequest()
             budget.ran(until: .now, isWanted: writer.state.withLock { !$0.queue.isEmpty })

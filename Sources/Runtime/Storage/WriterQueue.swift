@@ -36,6 +36,8 @@ struct WriterJob: Sendable {
     /// Set once a migration has made the job wait: when it stops retrying, and its last delay.
     var retry: (until: Instant, delay: Duration)?
 
+    var migration: MigrationTerms { if case .migration(let terms) = kind { terms } else { .none } }
+
     var isLease: Bool { leaseHolder != nil }
     /// Who submitted the job, for reports; nil unless it is a local transaction.
     var client: String? { leaseHolder ?? (!isTransaction ? nil : conditions == nil ? "an API client" : "a PostgreSQL session") }
@@ -69,7 +71,7 @@ struct WriterQueue: Sendable {
 
         static func == (left: Self, right: Self) -> Bool { left.delays == right.delays && left.refusal == right.refusal }
 
-        func delays(_ job: WriterJob) -> Bool { job.kind == .application ? delays.application : delays.builtIn }
+        func delays(_ job: WriterJob) -> Bool { job.kind == .keys || job.kind == .services ? delays.builtIn : delays.application }
         func refusal(of job: WriterJob) -> StoreError? { job.kind == .services ? nil : refusal }
     }
 
@@ -90,8 +92,8 @@ struct WriterQueue: Sendable {
     /// Local jobs that wait for a migration, with the time of their next attempt. They do not count as waiting either.
     private var parked: [(job: WriterJob, due: Instant)] = []
 
-    /// How long a job is retried, which exceeds the longest hold of a member.
-    static let retryLimit = Duration.seconds(35)
+    /// How long a job is retried. A migration tool's transaction waits longer, because the same tool may be running on other hosts.
+    static let (retryLimit, toolRetryLimit) = (Duration.seconds(35), Duration.seconds(110))
     /// The delay doubles with each attempt.
     static let retryDelays = Duration.milliseconds(20)...Duration.milliseconds(500)
 
@@ -112,13 +114,17 @@ struct WriterQueue: Sendable {
     /// Local transactions that wait.
     var localCount: Int { local.count }
     var delayedCount: Int { delayed.count + parked.count }
+    var parkedCount: Int { parked.count }
+    /// A job that takes the migration lease first is waiting.
+    var hasMigration: Bool { parked.contains { $0.job.migration != .none } || local.contains { $0.migration != .none } }
     /// When the next parked job is due.
     var nextRetry: Instant? { parked.lazy.map(\.due).min() }
 
     /// Keeps a local job for another attempt. Returns false if it has been retried for long enough, or if too many wait.
     mutating func park(_ job: WriterJob, now: Instant) -> Bool {
         var job = job
-        let until = job.retry?.until ?? now + min(job.timeout ?? Self.retryLimit, Self.retryLimit)
+        let limit = job.isLease && job.migration != .none ? Self.toolRetryLimit : Self.retryLimit
+        let until = job.retry?.until ?? now + min(job.timeout ?? limit, limit)
         guard now < until, parked.count < bounds.local else { return false }
         let delay = job.retry.map { min($0.delay * 2, Self.retryDelays.upperBound) } ?? Self.retryDelays.lowerBound
         job.retry = (until, delay)
@@ -132,6 +138,12 @@ struct WriterQueue: Sendable {
         let limit = now ?? parked.lazy.map(\.due).max() ?? .zero
         for entry in parked where entry.due <= limit { local.append(entry.job) }
         parked.removeAll { $0.due <= limit }
+    }
+
+    /// Queues the parked jobs that wait for the migration lease.
+    mutating func unparkMigrations() {
+        for entry in parked where entry.job.migration != .none { local.append(entry.job) }
+        parked.removeAll { $0.job.migration != .none }
     }
 
     /// Lets the jobs that are no longer delayed run in the order of their arrival, and returns those that are refused.
@@ -199,7 +211,9 @@ struct WriterQueue: Sendable {
     ///
     /// - Parameter revision: that of the schema. A transaction that was planned for another one cannot join.
     mutating func nextOfGroup(revision: UInt64? = nil) -> WriterJob? {
-        guard control.isEmpty, let next = local.first, next.isTransaction, next.isPlanned(for: revision) else { return nil }
+        guard control.isEmpty, let next = local.first, next.isTransaction, next.migration == .none, next.isPlanned(for: revision) else {
+            return nil
+        }
         local.popFirst()
         streak = hasOperations ? streak + 1 : 0
         return next
@@ -208,7 +222,9 @@ struct WriterQueue: Sendable {
     /// The next lease for a turn of leases that has started, unless a control job waits. One that has read in a snapshot cannot join,
     /// because its reads are validated against committed changes only.
     mutating func nextLeaseOfGroup() -> WriteLease? {
-        guard control.isEmpty, case .lease(let lease) = local.first?.work, lease.terms.reads == nil else { return nil }
+        guard control.isEmpty, case .lease(let lease) = local.first?.work, lease.terms.reads == nil, lease.terms.migration == .none else {
+            return nil
+        }
         local.popFirst()
         return lease
     }

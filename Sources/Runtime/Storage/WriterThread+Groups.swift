@@ -32,9 +32,7 @@ extension WriterThread {
         for index in results.indices { answers[index].0.span?.record(results[index], groupSize: results.count) }
         announce(results, store)
         for ((job, answer), result) in zip(answers, results) {
-            if case .failure(let error) = result, error.isMigrationConflict, park(job) {
-                continue
-            }
+            if case .failure(let error) = result, error.isMigrationConflict, retry(job, after: error) { continue }
             answer(result.mapError { explained($0, job.id) })
         }
     }
@@ -64,7 +62,7 @@ extension WriterThread {
                 texts = statements.makeIterator()
                 job.span?.leftQueue()
             }, willRun: { [gate] in gate.allow(job.timeout, for: texts.next()?.sql) }, didEnd: { [gate] in gate.leave() })
-        transaction.accept = job.conditions?.accept
+        (transaction.accept, transaction.migration) = (job.conditions?.accept, job.migration)
         return transaction
     }
 

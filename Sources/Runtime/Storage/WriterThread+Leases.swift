@@ -5,6 +5,24 @@ import PatinaProtocol
 import PatinaStore
 
 extension WriterThread {
+    /// How long an interactive transaction waits for a migration although it may not write the held tables.
+    private static let holdWait = Duration.seconds(2)
+
+    /// Returns false if the job was parked or has failed, because of a migration.
+    func isReady(_ job: WriterJob, _ lease: WriteLease, _ store: Store) -> Bool {
+        guard lease.terms.migration != .none else {
+            guard store.migrations.isHoldingTables else { return true }
+            // It cannot be run again, and it is not known which tables it will write.
+            let mayTry = store.migrations.isHoldFinal && !lease.terms.awaitsMigration && .coarseNow - job.createdAt >= Self.holdWait
+            return mayTry || !retry(job, after: .heldByMigration)
+        }
+        do throws(StoreError) { try store.migrations.takeLease(lease.terms.migration) } catch {
+            if !error.isMigrationConflict || !retry(job, after: error) { job.abandon(error) }
+            return false
+        }
+        return true
+    }
+
     /// Runs a lease, and those queued behind it that may share its sync.
     func runLeases(from first: WriteLease, _ store: Store) {
         // Each request enters the gate itself, so that an interrupted query does not affect the next one.
@@ -12,7 +30,7 @@ extension WriterThread {
         let schedule = CommitSchedule(bounds.group, syncTime: state.withLock { $0.syncTime }, now: .now)
         let turn = LeaseTurn(store, schedule, driver: WriterLeaseDriver(writer: self, store: store))
         first.hold(turn, store)
-        while turn.admitsLease, !store.migrations.isHoldingTables, let lease = nextLease() { lease.hold(turn, store) }
+        while turn.admitsLease, !store.migrations.isHoldingTables, !migrations.isUsed, let lease = nextLease() { lease.hold(turn, store) }
         turn.close()
         state.withLock { $0.syncTime = turn.schedule.syncTime }
     }

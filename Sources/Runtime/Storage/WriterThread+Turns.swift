@@ -58,9 +58,16 @@ extension WriterThread {
         return plan.earliest <= now ? .done(.maintenance) : .waiting(until: min(plan.earliest, nextCheck, retry ?? nextCheck))
     }
 
-    /// Keeps a job that a migration is in the way of. Returns false if the job has to go on, or to fail, instead.
-    func park(_ job: WriterJob) -> Bool {
-        state.withLock { !$0.isEnding && !$0.cancelled.contains(job.id) && $0.queue.park(job, now: .now) }
+    /// Keeps a job that needs the migration lease, or that a migration is in the way of. Returns false if the job has to fail instead.
+    func retry(_ job: WriterJob, after error: StoreError) -> Bool {
+        var job = job
+        if error == .needsLease { job.kind = .migration(.declared) }
+        return state.withLock { state in
+            guard !state.isEnding, !state.cancelled.contains(job.id), state.queue.park(job, now: .now) else { return false }
+            // A decision that has come since the job's attempt has found no parked job to wake.
+            if error == .needsLease || error == .leasePending && migrations.isDecided { state.queue.unparkMigrations() }
+            return true
+        }
     }
 
     /// Changes the state and wakes the thread, whether it waits on the condition or on a socket.

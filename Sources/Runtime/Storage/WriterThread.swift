@@ -159,13 +159,13 @@ final class WriterThread: Sendable {
         var pausedUntil: Instant?
         var nextCheck = Instant.zero
         var waiting = DeferredVersionMonitor()
-        var turnBegan = Instant.zero
-        store.migrations.broker = { [migrations] claim throws(StoreError) in try migrations.take(claim, after: .now - turnBegan) }
+        store.migrations.broker = { [migrations] claim throws(StoreError) in try migrations.take(claim) }
         var (derived, schema) = (DerivedDataMonitor(), SchemaWatchSchedule())
         while true {
             // Return a borrowed socket first, so that its client's next request does not wait for these checks.
             let isCheckDue = Instant.now >= nextCheck
             if isCheckDue || store.isPausing { handoff.giveBack() }
+            migrations.endIfDone(in: store) { state.withLock { $0.queue.hasMigration } }
             recordObservers.publish(store)
             pendingVersions.publish(store)
             schemas.publish(store)
@@ -177,12 +177,13 @@ final class WriterThread: Sendable {
             switch nextTurn(plan, notBefore: pausedUntil, nextCheck, handoff) {
             case .job(let job):
                 // A write to deleted files must not be acknowledged.
-                turnBegan = .now
-                if turnBegan >= nextCheck - Self.checkInterval + Self.busyCheckInterval { nextCheck = checkFiles(store) }
-                let (before, wasHolding, revision) = (store.logPages, store.migrations.isHoldingTables, store.clusterRecordRevision)
+                if Instant.now >= nextCheck - Self.checkInterval + Self.busyCheckInterval { nextCheck = checkFiles(store) }
+                let (before, wasHolding) = (store.logPages, store.migrations.isHoldingTables)
+                let wasFinal = wasHolding && store.migrations.isHoldFinal
                 run(job, store)
-                if revision != store.clusterRecordRevision { migrations.jobEnded(in: store) }
-                if wasHolding, !store.migrations.isHoldingTables { state.withLock { $0.queue.unpark(dueAt: nil) } }
+                if wasHolding, !store.migrations.isHoldingTables || store.migrations.isHoldFinal != wasFinal {
+                    state.withLock { $0.queue.unpark(dueAt: nil) }
+                }
                 finishJob()
                 pausedUntil = pause(pages: store.logPages - before)
             case .finishCheckpoint:
@@ -213,9 +214,7 @@ final class WriterThread: Sendable {
         case _ where !job.isPlanned(for: schemas.revision(of: store)):
             job.abandon(.outdatedPlan)
         case .lease(let lease):
-            // An interactive transaction cannot be run again, and it is not known which tables it will write.
-            if store.migrations.isHoldingTables, park(job) { break }
-            runLeases(from: lease, store)
+            if isReady(job, lease, store) { runLeases(from: lease, store) }
         case .alone(let run):
             gate.allow(job.timeout)
             run(store)

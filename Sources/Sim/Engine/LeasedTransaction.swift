@@ -13,32 +13,43 @@ struct LeasedTransaction {
     let body: () throws(StoreError) -> Void
     let failed: (StoreError) -> Void
 
-    func run(attempt: Int = 1) {
-        let pending = process.agent?.migration
-        do throws(StoreError) { try body() } catch {
-            guard let pending, let claim = pending.claim.take() else { return failed(error) }
-            // An agent has one writer, so a second migration would wait for the first.
-            guard pending.resume == nil, pending.grant == nil else { return failed(error) }
-            pending.resume = { resume(with: $0, claim, attempt: attempt) }
-            notify(.migrationClaimed(claim))
+    /// Returns true if the transaction waits for a stage of the lease.
+    @discardableResult
+    func run(attempt: Int = 1, as terms: MigrationTerms = .none) -> Bool {
+        let (pending, store) = (process.agent?.migration, process.store)
+        store?.migrations.terms = terms
+        let result = Result { () throws(StoreError) in try body() }
+        store?.migrations.terms = .none
+        guard case .failure(let error) = result else { return false }
+        if error == .needsLease, terms == .none { return run(attempt: attempt, as: .declared) }
+        // An agent has one writer, so a second migration would wait for the first.
+        guard let pending, let claim = pending.claim.take(), pending.resume == nil else {
+            failed(error)
+            return false
         }
+        pending.grant = nil
+        pending.resume = { resume(with: $0, claim, attempt: attempt, as: terms) }
+        notify(.migrationClaimed(claim))
+        return true
     }
 
-    private func resume(with decision: Result<MigrationClaim.Grant, StoreError>?, _ claim: MigrationClaim, attempt: Int) {
+    private func resume(
+        with decision: Result<MigrationClaim.Grant, StoreError>?, _ claim: MigrationClaim, attempt: Int, as terms: MigrationTerms
+    ) {
         guard let pending = process.agent?.migration, let store = process.store else { return }
         // The process may end while the transaction runs.
         withExtendedLifetime(process) {
             switch decision {
-            case nil: if process.acceptsCommands { run(attempt: attempt + 1) } else { simulation.refuse(at: host) }
+            case nil: if process.acceptsCommands { run(attempt: attempt + 1, as: terms) } else { simulation.refuse(at: host) }
             case .failure(let error):
                 guard error.isMigrationConflict, attempt < Self.attemptLimit else { return failed(error) }
                 simulation.agents?.outcome.migrationRetries += 1
-                pending.resume = { resume(with: $0, claim, attempt: attempt) }
+                pending.resume = { resume(with: $0, claim, attempt: attempt, as: terms) }
                 simulation.schedule(.migrationRetry, at: host, simulation.clock.now + Self.retryDelay)
             case .success(let lease):
-                simulation.agents?.outcome.migrationLeases += 1
-                pending.grant = (claim.tables, lease)
-                if process.acceptsCommands { run(attempt: attempt) } else { simulation.refuse(at: host) }
+                if claim.stage == .commit { simulation.agents?.outcome.migrationLeases += 1 }
+                pending.grant = (claim, lease)
+                if !process.acceptsCommands { simulation.refuse(at: host) } else if run(attempt: attempt, as: terms) { return }
                 pending.grant = nil
                 if host.process === process { notify(.migrationEnded(version: store.ledger.head(of: store.actor))) }
             }

@@ -25,7 +25,7 @@ extension Simulation {
                 if wasDelaying, !process.isStopping { scheduleCommit(at: host) }
             case .publishHosts(let changes): host.services?.catalogue.availability.publish(changes)
             case .migration(.send(let bytes, let address)): transport.sendMessage(bytes, from: host, to: address)
-            case .migration(.decided(let decision)): host.whenWriterIsFree { process.agent?.migration.resume.take()?(decision) }
+            case .migration(.decided(let decision, _)): host.whenWriterIsFree { process.agent?.migration.resume.take()?(decision) }
             case .report: sendHealthReport(at: host)
             case .log(_, let text, let metadata):
                 referee.recorder?.note(host.index, .sync, metadata["reason"].map { "\(text): \($0)" } ?? text, at: clock.now)

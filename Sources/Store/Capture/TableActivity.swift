@@ -3,7 +3,7 @@ import Synchronization
 
 /// Counters that show whether a table has changed. They grow after a commit, so a snapshot that begins later has all that they count.
 package struct ChangeCounts: Sendable {
-    let commits: UInt64
+    package let commits: UInt64
     /// Grows with each change that `rows` does not count, such as one of the schema.
     let epoch: UInt64
     /// `TableActivity.Sums.changes` of each replicated table.
@@ -32,6 +32,8 @@ package final class TableActivity: Sendable {
         package internal(set) var lastWriter: ActorID?
         /// Nanoseconds since 1970.
         package internal(set) var lastWritten: Int64 = 0
+        /// The number of the last commit that changed its rows.
+        var lastCommit: UInt64 = 0
         /// Changes when `sums` no longer describes the rows, because the table was recreated or a snapshot was installed.
         package internal(set) var life: Int
         /// Changes whenever the indexes or columns may have changed.
@@ -44,6 +46,8 @@ package final class TableActivity: Sendable {
     let entries = Mutex<[Entry]>([])
     fileprivate let commits = Atomic<UInt64>(0)
     private let epoch = Atomic<UInt64>(0)
+    /// `commits` at the last change of `epoch`.
+    private let epochCommit = Atomic<UInt64>(0)
     private let schemaRevision = Atomic<UInt64>(0)
 
     /// The `Store.schemaRevision` of the last commit that has begun. No reader has seen the data of a later one.
@@ -57,8 +61,19 @@ package final class TableActivity: Sendable {
             rows: BytewiseDictionary(entries.withLock { $0.map { ($0.name, $0.sums.changes) } }))
     }
 
+    package var commitCount: UInt64 { commits.load(ordering: .acquiring) }
+
+    /// Whether one of these tables may have changed since `commitCount` had this value.
+    func hasChanged(_ foldedNames: BytewiseSet, since commit: UInt64) -> Bool {
+        epochCommit.load(ordering: .relaxed) > commit
+            || entries.withLock { $0.contains { $0.lastCommit > commit && foldedNames.contains(folded($0.name)) } }
+    }
+
     /// Records that any table may have changed.
-    func advanceEpoch() { epoch.add(1, ordering: .releasing) }
+    func advanceEpoch() {
+        epoch.add(1, ordering: .releasing)
+        epochCommit.store(commitCount, ordering: .relaxed)
+    }
 
     /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.
     package func tables(now: Int64) -> [Entry] {
@@ -149,20 +164,21 @@ final class WriteTally {
 
     /// Publishes the counts after a commit.
     func commit(_ sites: SiteTable) {
-        activity.commits.add(1, ordering: .releasing)
+        let number = activity.commits.add(1, ordering: .releasing).newValue
         if isIncomplete { activity.advanceEpoch() }
         isIncomplete = false
         guard current.place >= 0 else { return }
         activity.entries.withLock { entries in
-            Self.add(current, to: &entries, sites)
-            for pending in others { Self.add(pending, to: &entries, sites) }
+            Self.add(current, to: &entries, sites, commit: number)
+            for pending in others { Self.add(pending, to: &entries, sites, commit: number) }
         }
         clear()
     }
 
     @inline(__always)
-    private static func add(_ pending: Pending, to entries: inout [TableActivity.Entry], _ sites: SiteTable) {
+    private static func add(_ pending: Pending, to entries: inout [TableActivity.Entry], _ sites: SiteTable, commit: UInt64) {
         guard pending.place < entries.count else { return }
+        entries[pending.place].lastCommit = commit
         add(pending, to: &entries[pending.place], sites)
     }
 
@@ -195,7 +211,7 @@ final class WriteTally {
                 let isSame = !areReplaced && previous.description.id == description.id
                 return TableActivity.Entry(
                     description: description, sums: previous.sums, lastWriter: previous.lastWriter, lastWritten: previous.lastWritten,
-                    life: isSame ? previous.life : number, shape: number)
+                    lastCommit: previous.lastCommit, life: isSame ? previous.life : number, shape: number)
             }
         }
     }

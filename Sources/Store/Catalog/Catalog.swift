@@ -4,6 +4,8 @@ import PatinaCore
 final class Catalog {
     /// The schema has triggers other than Patina's own; nil until it is needed.
     var hasUserTriggers: Bool?
+    /// The places of `SharedSchemaOptions.versionTables`; nil until they are needed.
+    var versionTables: [Int]?
     /// The replicated tables, in ascending order of name.
     let tables: [Table]
     private let indexes: NameIndex

@@ -1,9 +1,26 @@
 import PatinaCore
 
-/// What a transaction that drops, converts or moves data needs from the other members before it commits
-/// (`docs/internals/schema.md`).
+/// What a client says about its transaction.
+package enum MigrationTerms: Hashable, Sendable {
+    /// It becomes a migration by what it does, if at all.
+    case none
+    /// It is a migration, and takes the lease before its first statement.
+    case declared
+    /// The same, and it goes ahead without the hosts that cannot be reached.
+    case forced
+}
+
+/// What a migration needs from the other members (`docs/internals/schema.md`).
 package struct MigrationClaim: Hashable, Sendable {
-    /// Obtains the lease while the transaction is open. It throws to roll back.
+    package enum Stage: Hashable, Sendable {
+        /// Before the transaction. The broker throws `leasePending` instead of waiting.
+        case first
+        /// In a transaction that cannot start again, and so cannot merge the members' writes.
+        case late
+        case commit
+    }
+
+    /// Obtains the lease. It throws to roll back.
     package typealias Broker = (MigrationClaim) throws(StoreError) -> Grant
 
     package struct Grant: Hashable, Sendable {
@@ -18,14 +35,16 @@ package struct MigrationClaim: Hashable, Sendable {
         }
     }
 
-    /// The ids of the tables in which it writes, drops or converts something, without the built-in ones.
+    package var stage: Stage
+    /// The ids of the application's tables. At the commit, only those that it has used, dropped or converted.
     @Bytewise package var tables: [String]
     /// The versions that it has seen.
     package var seen: VersionSets
-    /// How long the transaction has taken, as a retry will. The engine sets it.
-    package var duration = Duration.zero
+    package var waivesAbsentHosts: Bool
 
-    package init(tables: [String], seen: VersionSets) { (self.tables, self.seen) = (tables, seen) }
+    package init(_ stage: Stage, tables: [String], seen: VersionSets, waivesAbsentHosts: Bool = false) {
+        (self.stage, self.waivesAbsentHosts, self.tables, self.seen) = (stage, waivesAbsentHosts, tables, seen)
+    }
 
     /// What a member has written that another host's migration has not seen.
     package enum Missed: Sendable { case nothing, writes, migration }
@@ -40,7 +59,7 @@ package enum MigrationSupport: Sendable {
     case complete
 }
 
-/// A row that a host wrote while another host dropped or converted its table or column.
+/// A row that a host wrote while a migration on another host used, dropped or converted its table or column.
 package struct UnseenWrite: Hashable, Sendable {
     /// Its place in the list, after which a listing can continue.
     package var number: Int64
@@ -76,6 +95,9 @@ extension StoreError {
     package static let otherMigration = rolledBack("another host has changed the schema in the meantime, or is doing so")
     package static let migrationMissedWrites = rolledBack("another host has written to its tables in the meantime")
     package static let migrationTimedOut = rolledBack("a host, which the agent's log names, did not hold its writes in time")
+    /// The transaction has turned out to be a migration. Its engine runs it again with `MigrationTerms.declared`.
+    package static let needsLease = rolledBack("it must take the lease first")
+    package static let leasePending = busy(message: "the migration is still waiting for the other hosts: retry shortly")
     package static let heldByMigration = busy(message: "another host is migrating a table that the transaction writes: retry shortly")
     /// A migration has committed since the transaction's statements were planned.
     package static let outdatedPlan = busy(message: "the schema was migrated in the meantime: try again")
@@ -89,6 +111,6 @@ extension StoreError {
     /// The same transaction may succeed in a moment.
     package var isMigrationConflict: Bool {
         guard case .busy = self else { return false }
-        return [.otherMigration, .migrationMissedWrites, .migrationTimedOut, .heldByMigration].contains(self)
+        return [.otherMigration, .migrationMissedWrites, .migrationTimedOut, .heldByMigration, .needsLease, .leasePending].contains(self)
     }
 }

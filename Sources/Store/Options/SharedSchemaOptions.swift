@@ -16,6 +16,12 @@ package struct SharedSchemaOptions: Hashable, Sendable {
     /// The bytes of disk space that an online rebuild leaves free for other writes, and for the WAL of its own steps.
     package var rebuildReserve: Int64 = 16 << 20
 
+    /// A transaction that writes one of these tables is a migration.
+    package var versionTables = [
+        "__diesel_schema_migrations", "__EFMigrationsHistory", "_prisma_migrations", "_sqlx_migrations", "alembic_version",
+        "databasechangelog", "django_migrations", "flyway_schema_history", "goose_db_version", "knex_migrations", "migrations",
+        "schema_migrations", "SequelizeMeta",
+    ]
     /// A migration fails if a host does not answer its request for the lease.
     package var requiresAllHosts = false
     /// Set only by the simulator.

@@ -149,9 +149,13 @@ struct DDLRunner {
         var edit = try inStore { () throws(DDLError) in try body(&after) }
         guard !edit.changes.isEmpty else { return edit }
         for id in edit.tables where isByClient { try checkChange(from: before.table(id: id), to: after.table(id: id), in: after) }
-        for id in edit.tables where state.isBehind {
+        for id in edit.tables {
             guard let old = before.table(id: id), let new = after.table(id: id) else { continue }
-            if TableRedefinition(from: old, to: new).displacesData { throw Self.behind("drop or convert data") }
+            let change = TableRedefinition(from: old, to: new)
+            if state.isBehind, change.displacesData { throw Self.behind("drop or convert data") }
+            // Nobody else knows what the transaction itself has created.
+            let original = state.transaction.map { $0.original.table(id: id) } ?? old
+            if let original, !TableRedefinition(from: original, to: new).isAdditive { try MigrationLease(replica: replica).require() }
         }
         // A rebuild that an earlier transaction has caused is no reason to refuse this one.
         let waiting = edit.tables.filter {
@@ -198,7 +202,9 @@ struct DDLRunner {
 
     /// Rebuilds the tables that a statement other than DDL needs in their new form. Returns the notices.
     func prepare(for statement: Statement) throws(StoreError) -> [String] {
-        try rebuild(try PostponedRebuilds(replica: replica).needed(by: statement))
+        let ids = try PostponedRebuilds(replica: replica).needed(by: statement)
+        if !ids.isEmpty { try begin() }
+        return try rebuild(ids)
     }
 
     /// Rebuilds tables inside the transaction. Returns the notices.

@@ -1,6 +1,6 @@
 import PatinaCore
 
-/// Prepares the commit of a transaction with DDL: it takes the lease, records what the transaction's drops and conversions have seen, and
+/// Prepares the commit of a migration or a transaction with DDL: it confirms the lease, records what a migration has seen, and
 /// orders the captured changes (`Sources/Store/schema-rules.md`).
 struct MigrationCommit {
     struct End {
@@ -34,17 +34,22 @@ struct MigrationCommit {
         let written = WriteLog.counts(of: translated.data.events).map { replica.catalog.tables[$0.table] }
         var end = End(first: translated.records, writtenTables: BytewiseSet(written.map(\.name)))
         // A rollback to a savepoint may have undone all DDL.
-        guard !translated.records.isEmpty else { return End(first: translated.data, writtenTables: end.writtenTables) }
+        guard !translated.records.isEmpty || state.client?.isMigration == true && !written.isEmpty else {
+            return End(first: translated.data, writtenTables: end.writtenTables)
+        }
         if state.isBehind, !written.isEmpty { throw DDLRunner.behind("change the schema and rows in one transaction") }
         let isMarked = try ClusterRecordTable.value(of: DiscardRecord.marker, replica.connection) != nil
         let isSupported = state.support == .complete || state.support == .unknown && isMarked
-        let writtenIDs = BytewiseSet(written.map { folded($0.wireID) })
-        let discards = try discards(of: transaction, written: writtenIDs, withDroppedValues: translated.withDroppedValues)
-        if state.isBehind, !discards.isEmpty { throw DDLRunner.behind("drop or convert data") }
-        // A peer cannot apply a migration before the record that shares the schema.
-        let isUnit = isSupported && transaction.original.isShared
-        let needsLease = isUnit && (!written.isEmpty || !discards.isEmpty)
-        let grant = needsLease ? try takeLease(on: writtenIDs.sorted() + discards.map(\.subject.table)) : nil
+        let (lease, writtenIDs) = (MigrationLease(replica: replica), written.map { folded($0.wireID) })
+        let used = try usedTables(of: transaction, written: writtenIDs)
+        let discards = try discards(of: transaction, used: used, withDroppedValues: translated.withDroppedValues)
+        if state.isBehind, discards.contains(where: { $0.subject.conversion == nil || !$0.subject.column.isEmpty }) {
+            throw DDLRunner.behind("drop or convert data")
+        }
+        let isUnit = try lease.isInUse()
+        let needsLease = isUnit && (!written.isEmpty || !discards.isEmpty || state.client?.isMigration == true)
+        if needsLease, state.client?.mayRestart == true { try lease.require() }
+        let grant = needsLease ? try lease.confirm(tables: writtenIDs + discards.map(\.subject.table)) : nil
         end.notices = grant?.notices ?? []
         // Statements that wait for the writer may have values of the old type.
         if discards.contains(where: { $0.subject.conversion != nil }) { replica.countMigration() }
@@ -57,12 +62,6 @@ struct MigrationCommit {
         end.first.append(translated.records)
         if isUnit { end.first.append(translated.data) } else if !written.isEmpty { end.second = translated.data }
         return end
-    }
-
-    /// Tables that the transaction only extends are not among `ids`, so writes to them do not make it fail.
-    private func takeLease(on ids: [String]) throws(StoreError) -> MigrationClaim.Grant? {
-        let tables = BytewiseSet(ids).sorted().filter { replica.options.builtIn.entry(named: $0) == nil }
-        return try state.broker?(MigrationClaim(tables: tables, seen: replica.ledger.completeVersions))
     }
 
     private func record(_ discards: [Discard], _ grant: MigrationClaim.Grant?) throws(StoreError) {
@@ -81,32 +80,41 @@ struct MigrationCommit {
         for discard in discards { try replica.noteCompleteArchive(of: discard.subject) }
     }
 
-    /// What the transaction does to data that existed before it.
-    private func discards(of transaction: SchemaTransaction, written: BytewiseSet, withDroppedValues: BytewiseSet) throws(StoreError)
+    /// The ids of the application's tables that a migration has read, written or renamed. A name in a statement's text counts as a read.
+    private func usedTables(of transaction: SchemaTransaction, written: [String]) throws(StoreError) -> BytewiseSet {
+        guard let client = state.client, client.isMigration || !written.isEmpty else { return [] }
+        var names = client.earlierReads?.tables ?? []
+        for text in client.texts ?? [] { names.formUnion(PostponedRebuilds.names(in: text).sorted()) }
+        let declarations = try replica.declarations()
+        var ids = written
+        for schema in [transaction.original, declarations] {
+            ids += client.texts == nil ? schema.schema.visibleTables.map(\.id) : names.sorted().compactMap { schema.table(named: $0)?.id }
+        }
+        ids += transaction.tables.filter { id in
+            transaction.original.table(id: id).map { $0.name !== declarations.table(id: id)?.name } ?? false
+        }
+        return BytewiseSet(ids.filter { replica.options.builtIn.entry(named: $0) == nil })
+    }
+
+    /// The tables and columns whose concurrent writes the transaction makes wrong or useless.
+    private func discards(of transaction: SchemaTransaction, used: BytewiseSet, withDroppedValues: BytewiseSet) throws(StoreError)
         -> [Discard]
     {
         let declarations = try replica.declarations()
-        return BytewiseSet(transaction.tables).sorted().flatMap { id -> [Discard] in
-            guard let old = transaction.original.table(id: id), !old.isHidden, let new = declarations.table(id: id),
-                let change = transaction.changeIDs[id]
-            else { return [] }
-            // Writes that follow a renamed table are missing from the copy that takes its name, as if it had been dropped.
-            let heir = declarations.table(named: old.name)?.id ?? id
-            let isReplaced = heir !== id && (written.contains(heir) || transaction.original.table(id: heir) == nil)
+        let ownID =
+            transaction.history.last
+            ?? "\(String(replica.options.wallClock() / 1_000_000, radix: 16))-\(replica.actor.hexadecimal.prefix(8))"
+        return BytewiseSet(transaction.tables + used.sorted()).sorted().flatMap { id -> [Discard] in
+            let (old, change) = (transaction.original.table(id: id), transaction.changeIDs[id] ?? ownID)
+            guard let new = declarations.table(id: id), !(old ?? new).isHidden else { return [] }
             let whole = Discard.Subject(table: id, column: "", conversion: new.isHidden ? nil : change)
-            let ofTable = new.isHidden || isReplaced ? [Discard(whole, changeID: change, tableName: old.name)] : []
+            let ofTable = new.isHidden || used.contains(id) ? [Discard(whole, changeID: change, tableName: (old ?? new).name)] : []
+            guard let old else { return ofTable }
             return ofTable
                 + old.replicatedColumns.compactMap { column in
                     var discard = Discard(Discard.Subject(table: id, column: column.id), changeID: change, tableName: new.name)
                     if let kept = new.column(id: column.id) {
-                        // The PostgreSQL port keeps the type in an annotation.
-                        let hasOtherType = kept.type !== column.type || kept.annotations != column.annotations
-                        let isRewritten = hasOtherType && (written.contains(id) || hadTemporaryColumn(old, transaction, declarations))
-                        let successor = new.column(named: column.name)?.id ?? column.id
-                        let isCopied = successor !== column.id && written.contains(id)
-                        guard !new.isHidden, isRewritten || isCopied || new.affinity(of: kept) != old.affinity(of: column) else {
-                            return nil
-                        }
+                        guard ofTable.isEmpty, new.affinity(of: kept) != old.affinity(of: column) else { return nil }
                         discard.subject.conversion = change
                     }
                     let fill = old.shownFill(of: column)
@@ -119,12 +127,6 @@ struct MigrationCommit {
                     return discard
                 }
         }
-    }
-
-    /// The PostgreSQL port converts values by way of such a column. It writes no other cell if this host's values stay the same.
-    private func hadTemporaryColumn(_ old: DeclaredTable, _ transaction: SchemaTransaction, _ declarations: SchemaDeclarations) -> Bool {
-        let earlier = BytewiseSet(old.columns.map(\.id) + transaction.original.removedColumns(ofTable: old.id).map(\.column.id))
-        return declarations.removedColumns(ofTable: old.id).contains { !earlier.contains($0.column.id) }
     }
 }
 

@@ -11,8 +11,14 @@ struct PostponedRebuilds {
     private static let schemaTables = ["sqlite_schema", "sqlite_master"]
 
     /// From each definition in force to the declared one.
-    func all() throws(StoreError) -> [TableRedefinition] {
-        guard let ids = replica.shared.transaction?.postponed, !ids.isEmpty else { return [] }
+    ///
+    /// - Parameter includesEarlier: adds the tables whose rebuild for an earlier transaction is not finished.
+    func all(includesEarlier: Bool = false) throws(StoreError) -> [TableRedefinition] {
+        var ids = replica.shared.transaction?.postponed ?? []
+        if includesEarlier, replica.shared.isDue || !replica.shared.rebuilding.isEmpty {
+            ids = BytewiseSet(ids + replica.pendingTables(try replica.declarations())).sorted()
+        }
+        guard !ids.isEmpty else { return [] }
         let applier = DeclarationApplier(replica: replica, goal: SchemaGoal(try replica.declarations()))
         return ids.compactMap { id in
             guard let table = replica.catalog.table(onWire: id), let current = table.declaration, let target = applier.target(of: table),
@@ -27,7 +33,8 @@ struct PostponedRebuilds {
     /// The names in its text decide, because SQLite cannot compile a statement that uses a column which the rebuild adds. A column or an
     /// alias with the name of such a table causes a needless rebuild, but never a wrong result.
     func needed(by statement: Statement) throws(StoreError) -> [String] {
-        let tables = try all().filter { !$0.new.isHidden }
+        // A migration must see the previous one.
+        let tables = try all(includesEarlier: replica.shared.client?.isMigration == true).filter { !$0.new.isHidden }
         guard !tables.isEmpty, replica.options.sharedSchema.mutant != .rebuildsPostponed else { return [] }
         let (names, schema) = (Self.names(in: statement.sql), try replica.declarations().schema)
         return tables.filter { table in
@@ -55,7 +62,7 @@ struct PostponedRebuilds {
     ///
     /// SQLite also accepts a name in single quotes. A text that is a whole value in a row of VALUES is left out, because migration tools
     /// record names that way.
-    private static func names(in sql: String) -> BytewiseSet {
+    static func names(in sql: String) -> BytewiseSet {
         let text = Array(sql.utf8)
         let (scanner, tokens) = (SQLScanner(text), SQLScanner.tokens(of: text))
         var (names, depth, valuesDepth) = (BytewiseSet(), 0, Int?.none)

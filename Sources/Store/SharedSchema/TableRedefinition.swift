@@ -43,6 +43,12 @@ struct TableRedefinition {
         return new.isHidden || old.replicatedColumns.contains { new.column(id: $0.id).map(new.affinity(of:)) != old.affinity(of: $0) }
     }
 
+    /// Whether it drops, converts and renames nothing.
+    var isAdditive: Bool {
+        !displacesData
+            && (old.isHidden || old.name === new.name && old.columns.allSatisfy { (new.column(id: $0.id) ?? $0).name === $0.name })
+    }
+
     /// Whether the rows show other columns or values under the new definition.
     var affectsRows: Bool { !new.isHidden && old.columns != new.columns || new.columns.contains { old.column(id: $0.id) == nil } }
 

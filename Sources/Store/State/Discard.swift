@@ -5,7 +5,7 @@ extension ClusterRecord.Kind {
     static let schemaSeen = ClusterRecord.Kind("schema_seen")
 }
 
-/// The drop of a table or column, or the conversion of a column's values. Either counts as converted if a copy takes its name.
+/// The drop of a table or column, or the conversion of a column's values. A table counts as converted if a migration has used it.
 struct Discard: Hashable {
     struct Subject: Hashable {
         @Bytewise var table: String

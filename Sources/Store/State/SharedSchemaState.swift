@@ -42,6 +42,12 @@ final class SharedSchemaState {
     /// See `Store.migrations.support` and `Store.migrations.broker`.
     var support = MigrationSupport.complete
     var broker: MigrationClaim.Broker?
+    /// See `StoreMigrations.terms`.
+    var terms = MigrationTerms.none
+    /// The open transaction, if it is a client's.
+    var client: ClientTransaction?
+    /// The migration for which tables are held may have committed.
+    var isHoldFinal = false
     /// The ids of the tables that another host is migrating.
     var heldTables = BytewiseSet() { didSet { isHolding = !heldTables.isEmpty } }
     @exclusivity(unchecked) private(set) var isHolding = false

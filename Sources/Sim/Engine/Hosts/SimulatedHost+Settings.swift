@@ -54,7 +54,8 @@ extension SimulatedHost {
     private var withheldFeatures: MemberFeatures {
         guard nextWire != .earlier else { return MemberFeatures(rawValue: .max) }
         // Only agents use these.
-        var features: MemberFeatures = settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema, .migrations, .positions]
+        var features: MemberFeatures =
+            settings.machine.isAgent ? [] : [.pauses, .clusterRecords, .sharedSchema, .migrations, .leaseStages, .positions]
         // A light node has no database to snapshot.
         if !settings.machine.copies || light != nil { features.insert(.snapshots) }
         if !settings.machine.reportsHealth { features.insert(.healthReports) }

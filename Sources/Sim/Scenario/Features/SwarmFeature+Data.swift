@@ -111,7 +111,8 @@ extension SwarmFeature {
 
     static let controllers: [SwarmFeature] = [
         SwarmFeature(
-            name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "ddl"], bits: ["sharedSchema", "migrations"],
+            name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "ddl"],
+            bits: ["sharedSchema", "migrations", "leaseStages"],
             recordKinds: ["schema", "schema_history", "schema_seen"],
             metrics: [
                 "host.refused_ddl", "host.migration_leases", "host.migration_retries", "host.unseen_writes", "host.reverted_columns",

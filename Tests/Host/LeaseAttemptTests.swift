@@ -10,10 +10,13 @@ import Testing
     private static func actor(_ number: UInt64) -> ActorID { ActorID(high: number, low: 0) }
 
     /// Host 5 asks the hosts 7 and 9.
-    private func decision(_ first: LeaseMessage.Content?, _ second: LeaseMessage.Content?, after seconds: Int) -> LeaseAttempt.Decision? {
+    private func decision(
+        _ first: LeaseMessage.Content?, _ second: LeaseMessage.Content?, after seconds: Int, at stage: MigrationClaim.Stage = .commit
+    ) -> LeaseAttempt.Decision? {
         let members = [(7, first), (9, second)].map { LeaseAttempt.Member(actor: Self.actor(UInt64($0)), name: "host \($0)", reply: $1) }
         let attempt = LeaseAttempt(
-            number: 1, holder: Self.actor(5), claim: MigrationClaim(tables: ["t"], seen: VersionSets()), began: .zero, members: members)
+            number: 1, holder: Self.actor(5), claim: MigrationClaim(stage, tables: ["t"], seen: VersionSets()), began: .zero,
+            members: members)
         return attempt.decision(at: .zero + .seconds(seconds))
     }
 
@@ -35,6 +38,33 @@ import Testing
         #expect(decision(.answer(.unseenWrites), nil, after: 0) == .refused(.migrationMissedWrites, by: "host 7"))
         #expect(decision(.answer(.unseenWrites), .answer(.unseenMigration), after: 0) == .refused(.otherMigration, by: "host 9"))
         #expect(decision(.answer(.granted), .answer(.granted), after: 10) == .refused(.migrationTimedOut, by: nil))
+    }
+
+    @Test("migration lease: before the commit, unseen writes are awaited briefly if they can be merged, and refuse nothing")
+    func earlierStages() {
+        #expect(decision(.answer(.unseenWrites), .answer(.unseenMigration), after: 1, at: .first) == nil)
+        #expect(decision(.answer(.unseenWrites), .answer(.unseenMigration), after: 2, at: .first) == .granted(silent: []))
+        #expect(decision(.answer(.unseenWrites), .answer(.behind), after: 0, at: .late) == .granted(silent: []))
+    }
+
+    @Test("migration lease: a hold from the commit on lasts until the holder's versions have arrived, or five minutes without progress")
+    func finalHold() {
+        let (holder, start) = (Self.actor(5), Instant.zero)
+        let request = LeaseMessage.Request(
+            tables: ["t"], seen: IntervalSet(), earlier: IntervalSet(1...3), duration: MigrationHold.finalLimit)
+        var hold = MigrationHold(request, of: LeaseMessage(.request(request), attempt: 1, from: holder, to: holder), after: nil, now: start)
+        var ledger = VersionLedger()
+        var hasArrived = [hold.advance(to: start + .seconds(60), ledger)]
+        #expect(hold.isFinal && hold.until == start + MigrationHold.finalLimit)
+        // The holder has restarted, and has written version 5 after its migration.
+        hold.release(attempt: 1, version: 5, now: start + .seconds(100))
+        ledger.apply(.completed(holder, versions: 5...5))
+        hasArrived.append(hold.advance(to: start + .seconds(200), ledger))
+        hasArrived.append(hold.advance(to: start + .seconds(300), ledger))
+        #expect(hold.until == start + .seconds(200) + MigrationHold.finalLimit)
+        ledger.apply(.completed(holder, versions: 4...4))
+        hasArrived.append(hold.advance(to: start + .seconds(301), ledger))
+        #expect(hasArrived == [false, false, false, true])
     }
 
     @Test("migration lease: a host gives way to one with a smaller actor ID, and to one that has the lease already")

@@ -135,7 +135,7 @@ import Testing
             "ALTER TABLE users ALTER name TYPE VARCHAR(8)", "UPDATE users SET name = new WHERE name IS NOT new",
             "ALTER TABLE users DROP new")
         try cluster.converge()
-        #expect(try cluster.b.unseenTexts() == ["users.name (4) name='much too long a name'"])
+        #expect(try cluster.b.unseenTexts() == ["users (4) name='much too long a name' cents=0"])
     }
 
     @Test("unseen writes: all hosts report what a conversion has missed of an absent host, and nothing that followed it")
@@ -143,19 +143,19 @@ import Testing
         let cluster = try Cluster("absent")
         let (a, b, c) = (cluster.a, cluster.b, cluster.c)
         let grant = MigrationClaim.Grant(notices: [], peers: [b.actor, c.actor], holding: [c.actor])
-        a.migrations.broker = { _ in grant }
+        (a.migrations.broker, a.migrations.terms) = ({ _ in grant }, .declared)
         let conversion = try a.run("ALTER TABLE users ALTER cents TYPE REAL", "UPDATE users SET cents = cents / 100.0")
         let missed = try b.run("INSERT INTO users VALUES (4, 'new', 350)")
         for store in [a, c] { store.take(missed.chunks) }
         c.take(conversion.chunks)
         a.take(try c.run("UPDATE users SET cents = 7.5 WHERE id = 1").chunks)
         // The writer may never return.
-        for store in [a, c] { #expect(try store.unseenTexts() == ["users.cents (4) cents=350"]) }
+        for store in [a, c] { #expect(try store.unseenTexts() == ["users (4) name='new' cents=350"]) }
         b.take(conversion.chunks)
         a.take(try b.run("UPDATE users SET cents = 8.5 WHERE id = 2").chunks)
         try cluster.converge()
         a.take(try b.run("UPDATE users SET cents = 9.5 WHERE id = 3").chunks)
-        for store in [a, b, c] { #expect(try store.unseenTexts() == ["users.cents (4) cents=350"]) }
+        for store in [a, b, c] { #expect(try store.unseenTexts() == ["users (4) name='new' cents=350"]) }
     }
 
     @Test("column reverts: an archive without clocks, as release 0.5.0 wrote it, is restored")

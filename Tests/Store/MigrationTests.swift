@@ -225,7 +225,7 @@ import Testing
         try cluster.b.run("UPDATE users SET name = 'apart' WHERE id = 1")
         for store in [cluster.a, cluster.b] { try store.migrate(Self.recipe) }
         try cluster.converge()
-        for store in [cluster.a, cluster.b, cluster.c] { #expect(try store.unseenTexts() == ["users (1) name='apart'"]) }
+        for store in [cluster.a, cluster.b, cluster.c] { #expect(try store.unseenTexts().contains("users (1) name='apart'")) }
     }
 
     @Test("unseen writes: those that arrive after the purge are kept too, and a revert of the drop settles them", arguments: [false, true])
@@ -271,7 +271,7 @@ import Testing
         try b.run("UPDATE users SET cents = 9.5, title = 'later'")
         try cluster.converge()
         #expect(try a.unseenTexts() == ["users.name (1) name='missed'"])
-        #expect(try b.unseenTexts() == ["users.cents (99) cents=350", "users.name (1) name='missed'"])
+        #expect(try b.unseenTexts() == ["users (1) name='missed'", "users (99) name=NULL cents=350", "users.name (1) name='missed'"])
     }
 
     @Test("unseen writes: the defaults that a host inserts while it still rebuilds the table are not reported")
@@ -346,43 +346,68 @@ import Testing
 
     // MARK: The lease
 
-    @Test("migration lease: only a transaction that drops, converts or moves data asks for it, and a refusal rolls it back")
-    func claims() throws {
-        let cluster = try Cluster("claims")
-        var claims: [[String]] = []
-        cluster.a.migrations.broker = { claim throws(StoreError) in
-            claims.append(claim.tables.map { String($0.prefix { $0 != "@" }) })
-            throw .otherMigration
+    @Test(
+        "migration lease: a transaction that is more than additive DDL starts again with the lease, and commits with the tables that it used",
+        arguments: [
+            (["ALTER TABLE users DROP name"], ["users"]), (["ALTER TABLE users ALTER cents TYPE TEXT"], ["users"]),
+            (["ALTER TABLE users RENAME name TO title"], []), (["ALTER TABLE users RENAME TO people"], ["users"]),
+            (["CREATE TABLE x (v)", "DELETE FROM users WHERE id = 77"], ["users"]),
+            (["ALTER TABLE users ADD x", "INSERT INTO migrations VALUES (1)"], ["migrations"]),
+            (["INSERT INTO migrations SELECT id FROM users"], ["migrations", "users"]),
+        ])
+    func claims(statements: [String], used: [String]) throws {
+        let a = try Cluster("claims-\(statements)").a
+        try a.run("CREATE TABLE migrations (number INTEGER PRIMARY KEY)")
+        var claims: [String] = []
+        a.migrations.broker = { claim throws(StoreError) in
+            claims.append("\(claim.stage) \(claim.tables.map { String($0.prefix { $0 != "@" }) })")
+            return MigrationClaim.Grant(notices: [], peers: [], holding: [])
         }
-        try cluster.a.run("ALTER TABLE users ADD x", "CREATE INDEX i ON users (x)", "ALTER TABLE users RENAME x TO y", "DROP INDEX i")
-        try cluster.a.run("SAVEPOINT s", "DROP TABLE users", "ROLLBACK TO s", "UPDATE users SET y = 1")
-        #expect(throws: StoreError.otherMigration) { try cluster.a.run("ALTER TABLE users DROP y") }
-        #expect(throws: StoreError.otherMigration) { try cluster.a.run("ALTER TABLE users ALTER cents TYPE TEXT") }
-        #expect(throws: StoreError.otherMigration) { try cluster.a.run("CREATE TABLE x (v)", "DELETE FROM users") }
-        #expect(claims == [["users"], ["users"], ["users"]])
-        #expect(try cluster.a.text("SELECT count(y) FROM users") == ["3"])
+        try a.run(
+            "ALTER TABLE users ADD y", "CREATE INDEX i ON users (y)", "DROP INDEX i", "CREATE TABLE z (v)", "ALTER TABLE z RENAME v TO w")
+        try a.run("CREATE TABLE IF NOT EXISTS z (w)", "UPDATE users SET y = 1")
+        #expect(throws: StoreError.needsLease) { try a.migrate(statements) }
+        #expect(claims == [])
+        a.migrations.terms = .declared
+        try a.migrate(statements)
+        #expect(claims == ["first \(["migrations", "users", "z"])", "commit \(used)"])
     }
 
-    @Test("migration lease: it covers a table whose name goes to a copy, and a write that the copy has missed is reported")
-    func swappedTable() throws {
-        let cluster = try Cluster("swapped")
+    @Test(
+        "unseen writes: each one to a table that a migration has used is reported, whatever its column or value",
+        arguments: [
+            ["INSERT INTO migrations VALUES (1)", "UPDATE users SET name = upper(name)"],
+            [
+                "ALTER TABLE users RENAME TO old", "CREATE TABLE accounts (id INTEGER PRIMARY KEY)",
+                "INSERT INTO accounts SELECT id FROM old",
+            ],
+            ["UPDATE users SET cents = cents * 100", "ALTER TABLE users RENAME cents TO mills"],
+            ["INSERT INTO migrations SELECT id FROM users"],
+        ])
+    func usedTables(statements: [String]) throws {
+        let cluster = try Cluster("used-\(statements)")
         let (a, b) = (cluster.a, cluster.b)
-        let swap = Self.recipe.map { $0 == "DROP TABLE users" ? "ALTER TABLE users RENAME TO old" : $0 }
-        let id = try #require(a.declaredSchema().table(named: "users")).id
-        a.migrations.broker = { claim throws(StoreError) in
-            #expect(claim.tables.contains(id))
-            throw .otherMigration
-        }
-        #expect(throws: StoreError.otherMigration) { try a.migrate(swap) }
-        a.migrations.broker = nil
-        try b.run("UPDATE users SET name = 'missed' WHERE id = 1")
-        try a.migrate(swap)
+        try a.run("CREATE TABLE migrations (number INTEGER PRIMARY KEY)", "CREATE TABLE other (id INTEGER PRIMARY KEY)")
         try cluster.converge()
-        try b.run("UPDATE old SET name = 'later' WHERE id = 2")
+        try b.run("INSERT INTO users (id) VALUES (9)", "INSERT INTO other VALUES (1)")
+        try a.migrate(statements)
         try cluster.converge()
-        try a.run("DROP TABLE old")
+        let table = statements[0].hasSuffix("old") ? "old" : "users"
+        try b.run("UPDATE \(table) SET name = 'later'")
         try cluster.converge()
-        #expect(try b.unseenTexts() == ["users (1) name='missed'"])
+        #expect(try b.unseenTexts() == ["users (9) name=NULL cents=NULL"])
+    }
+
+    @Test("migrations: one sees the previous one although that has left a large table to be rebuilt")
+    func followsRebuild() throws {
+        let cluster = try Cluster("follows", rows: 60)
+        let (a, b) = (cluster.a, cluster.b)
+        try a.run("ALTER TABLE users ALTER cents TYPE TEXT")
+        try cluster.converge()
+        b.take(try a.run("ALTER TABLE users ALTER cents TYPE INTEGER").chunks)
+        b.migrations.terms = .declared
+        #expect(try b.run("DELETE FROM users WHERE cents < 500").results[0].rowsAffected == 4)
+        try cluster.converge()
     }
 
     @Test("migration lease: a member refuses writes to the held tables only, and tells what the migration has missed")

@@ -100,7 +100,11 @@ import Testing
     func refused() throws {
         let (harness, a, b) = try stores("refused")
         let statements = replace("users", columns: "id INTEGER PRIMARY KEY, name TEXT UNIQUE")
-        a.migrations.broker = { _ throws(StoreError) in throw .interrupted }
+        a.migrations.broker = { claim throws(StoreError) in
+            guard claim.stage != .commit else { throw .interrupted }
+            return MigrationClaim.Grant(notices: [], peers: [], holding: [])
+        }
+        a.migrations.terms = .declared
         #expect(throws: StoreError.self) { try a.transact(statements) }
         try harness.converge(a, b)
         a.migrations.broker = nil

@@ -3,7 +3,9 @@
 import concurrent.futures
 import contextlib
 import json
+import signal
 import threading
+from collections.abc import Iterator
 
 import postgres_clients
 import postgres_server
@@ -15,6 +17,9 @@ USERS = "CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, name TEXT);"
 RECIPE = [
     "CREATE TABLE new_users (id INTEGER PRIMARY KEY, name TEXT)", "INSERT INTO new_users SELECT id, name FROM users", "DROP TABLE users",
     "ALTER TABLE new_users RENAME TO users"]
+TABLES = [
+    "CREATE TABLE users (id bigint PRIMARY KEY, name text, spare text, price integer)", "CREATE TABLE credits (owner bigint)",
+    "CREATE TABLE alembic_version (version_num text PRIMARY KEY)", "CREATE TABLE other (id bigint PRIMARY KEY)"]
 
 
 def fill(agent: Agent, rows: int) -> None:
@@ -78,17 +83,17 @@ def test_same_migration_everywhere(workspace: Workspace) -> None:
 
 
 def test_handed_over_write(workspace: Workspace) -> None:
-    """A host writes and stops while a migration is open. The member that has its write makes the migration run again."""
+    """A host writes and stops before an open transaction takes the lease. The member that has its write makes the migration run again."""
     hosts = postgres_clients.Pair(workspace, count=3)
     first, second, third = hosts.agents
     hosts.psql(USERS, "INSERT INTO users VALUES (1, 'early')")
     shared_schema.wait_for_content(hosts.agents, "the table")
     with contextlib.closing(postgres_server.session(hosts.ports[0])[0]) as session:
-        check("ERROR" not in converse(session, "; ".join(["BEGIN", *RECIPE])), "the migration is open")
+        check("ERROR" not in converse(session, f"BEGIN; {RECIPE[0]}"), "the transaction is open")
         third.client().execute("INSERT INTO users VALUES (2, 'handed over')")
         wait_for_users([second], 2)
         third.kill()
-        check("ERROR:40001" in converse(session, "COMMIT"), "the migration is rolled back")
+        check("ERROR:40001" in converse(session, "; ".join([*RECIPE[1:], "COMMIT"])), "the migration is rolled back")
     first.client().execute(*RECIPE)
     wait_for_users([first, second], 2)
 
@@ -240,3 +245,109 @@ def test_alembic_at_every_replica(workspace: Workspace) -> None:
         wrong = [row for key, row in zip(keys, rows, strict=True) if row != [key, f"first{key}", f"last{key}", "new", 1.5 * (key <= 100)]]
         check_equal(wrong[:3], [], f"wrong rows at {agent.name}")
         check_equal(agent.cli("schema", "unseen").stdout, "", "the unseen writes")
+
+
+def three_hosts(workspace: Workspace) -> postgres_clients.Pair:
+    hosts = postgres_clients.Pair(workspace, count=3)
+    hosts.psql(*TABLES, "INSERT INTO users (id, name) SELECT i, 'Name' FROM generate_series(1, 100) AS i")
+    shared_schema.wait_for_content(hosts.agents, "the tables")
+    return hosts
+
+
+def unseen(agents: list[Agent]) -> str:
+    return "".join(agent.cli("schema", "unseen").stdout for agent in agents)
+
+
+@contextlib.contextmanager
+def inserting(agents: list[Agent], keys: list[int]) -> Iterator[None]:
+    """Each agent inserts users without a pause. `keys` gets the acknowledged ones."""
+    stop = threading.Event()
+
+    def write(number: int) -> None:
+        client, key = agents[number].client(60), 1_000_000 * (number + 1)
+        while not stop.is_set():
+            key += 1
+            client.execute(f"INSERT INTO users (id, name) VALUES ({key}, 'new')")
+            keys.append(key)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write, number) for number in range(len(agents))]
+        try:
+            wait_until(lambda: len(keys) > 10, 60, "the first writes")
+            yield
+        finally:
+            stop.set()
+        for writer in writers:
+            writer.result()
+
+
+def test_without_ddl(workspace: Workspace) -> None:
+    """Three hosts run a migration without DDL at once. It takes effect once."""
+    agents = three_hosts(workspace).agents
+    migration = ["INSERT INTO credits (owner) SELECT id FROM users", "INSERT INTO alembic_version VALUES ('1')"]
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        statuses = sorted(pool.map(lambda agent: agent.client(60).transact(migration).status, agents))
+    check_equal(statuses, [200, 500, 500], "the responses")
+    shared_schema.wait_for_content(agents, "the credits")
+    check_equal(agents[0].client().scalar("SELECT count(*) FROM credits"), 100, "the credits")
+
+
+def test_first_attempt_under_writes(workspace: Workspace) -> None:
+    """Transaction blocks that begin with a drop, a conversion or a rename succeed at once, and so do declared ones."""
+    hosts = three_hosts(workspace)
+    keys: list[int] = []
+    with inserting(hosts.agents[1:], keys):
+        for number, change in enumerate(["DROP COLUMN spare", "ALTER price TYPE numeric(10, 2)", "RENAME price TO cost", "ADD extra text"]):
+            hosts.psql("BEGIN", f"ALTER TABLE users {change}", f"INSERT INTO alembic_version VALUES ('{number}')", "COMMIT")
+        hosts.psql(
+            "SET patina.migration = on", "BEGIN", "SELECT count(*) FROM users", "ALTER TABLE users ADD copy text",
+            "UPDATE users SET copy = name", "COMMIT")
+    shared_schema.wait_for_content(hosts.agents, "the users")
+    check_equal(hosts.agents[0].client().scalar("SELECT count(*) FROM users"), 100 + len(keys), "the users")
+    check_equal(unseen(hosts.agents), "", "the unseen writes")
+
+
+def test_outdated_read(workspace: Workspace) -> None:
+    """A block that has read a table before its lease fails if that table has changed, and the hint names the setting."""
+    hosts = three_hosts(workspace)
+    script = (
+        "BEGIN;\nSELECT count(*) FROM users;\n\\! psql -Xqc 'DELETE FROM users WHERE id = 1'\n"
+        "INSERT INTO alembic_version VALUES ('1');\nCOMMIT;\n")
+    (workspace.directory / "migration.sql").write_text(script)
+    errors = hosts.run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose", "-f", "migration.sql", expect=3).stderr
+    check("40001" in errors and "patina.migration" in errors, f"the error: {errors}")
+
+
+def test_held_writes_take_no_slot(workspace: Workspace) -> None:
+    """While an open migration holds more writes than the route has slots, a host still accepts a key, and then all those writes."""
+    hosts = three_hosts(workspace)
+    second = hosts.agents[1]
+    second.client().execute("INSERT INTO consul_kv (key, value) VALUES ('first', '1')")
+    with contextlib.closing(postgres_server.session(hosts.ports[0])[0]) as session, concurrent.futures.ThreadPoolExecutor(140) as pool:
+        check("ERROR" not in converse(session, "BEGIN; ALTER TABLE users DROP spare"), "the migration is open")
+        writes = []
+        for key in range(140):
+            writes.append(pool.submit(second.client(60).transact, [f"INSERT INTO other VALUES ({key})"]))
+            second.client().execute(f"UPDATE consul_kv SET value = '{key}'")
+        check(not any(write.done() for write in writes), "a write was not held")
+        check("ERROR" not in converse(session, "COMMIT"), "the commit")
+        check_equal({write.result().status for write in writes}, {200}, "the held writes")
+
+
+@time_limit(180)
+def test_isolated_host(workspace: Workspace) -> None:
+    """A host that has lost its peers refuses a migration unless it is forced, and accepts additive DDL."""
+    first, *others = three_hosts(workspace).agents
+    for agent in others:
+        agent.process.send_signal(signal.SIGSTOP)
+    try:
+        wait_until(lambda: first.client().request("GET", "/v1/ready?details=true").json["isolated"], 60, "the isolation", 0.2)
+        migration = ["ALTER TABLE users DROP spare"]
+        refusal = first.client().transact(migration).text
+        check("this host is isolated" in refusal and "migration=force" in refusal, f"the refusal: {refusal}")
+        first.client().execute("ALTER TABLE users ADD extra TEXT")
+        forced = first.client().request("POST", "/v1/transactions?migration=force", json.dumps(migration))
+        check(forced.status == 200 and "went ahead without" in forced.text, f"the forced migration: {forced.text}")
+    finally:
+        for agent in others:
+            agent.process.send_signal(signal.SIGCONT)

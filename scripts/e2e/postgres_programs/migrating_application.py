@@ -15,7 +15,6 @@ from alembic import command
 from alembic.config import Config
 
 REPLICA = int(sys.argv[1])
-SECONDS = 90
 
 
 def write(acknowledged: list[int], stop: threading.Event, failures: list[str]) -> None:
@@ -40,22 +39,13 @@ def write(acknowledged: list[int], stop: threading.Event, failures: list[str]) -
                 failures.append(f"{error.sqlstate}: {error}")
 
 
-def migrate() -> int:
-    """Runs each migration in a transaction of its own, and returns the number of retries."""
+def migrate() -> None:
+    """Runs each migration in a transaction of its own, with the manual's setting and without a retry."""
     configuration = Config()
     configuration.set_main_option("script_location", str(pathlib.Path(__file__).with_name("migrating_project")))
-    configuration.attributes["engine"] = sqlalchemy.create_engine("postgresql+psycopg://")
-    deadline, retries, step = time.monotonic() + SECONDS, 0, 1
-    while step <= 10:
-        try:
-            command.upgrade(configuration, str(step))
-            step += 1
-        except sqlalchemy.exc.DBAPIError as error:
-            if not isinstance(error.orig, psycopg.errors.SerializationFailure) or time.monotonic() > deadline:
-                raise
-            retries += 1
-            time.sleep(0.1)
-    return retries
+    configuration.attributes["engine"] = sqlalchemy.create_engine("postgresql+psycopg:///patina?options=-c%20patina.migration=on")
+    for step in range(1, 11):
+        command.upgrade(configuration, str(step))
 
 
 def main() -> None:
@@ -65,14 +55,14 @@ def main() -> None:
     writer = threading.Thread(target=write, args=(acknowledged, stop, failures))
     writer.start()
     try:
-        retries = migrate()
+        migrate()
         before = len(acknowledged)
         while len(acknowledged) < before + 10 and writer.is_alive() and not failures:
             time.sleep(0.05)
     finally:
         stop.set()
         writer.join()
-    print(json.dumps({"acknowledged": acknowledged, "failures": failures, "retries": retries}))
+    print(json.dumps({"acknowledged": acknowledged, "failures": failures}))
 
 
 main()

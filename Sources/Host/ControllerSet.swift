@@ -182,6 +182,7 @@ package final class ControllerSet: ControllerContext {
     package func describe(in health: inout NodeHealth) {
         (health.hasCaughtUp, health.schema) = (view.isComplete, schema.summary?.health)
         health.checks = availability.standings?.evidence
+        health.checks?.isSettled = view.hasCatalog
         health.schema?.lacksMajority = settings.store.sharedSchema.isEnabled && dropPurge.lacksMajority
     }
 

@@ -13,8 +13,7 @@ extension Store {
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
         backlog.waitingUpdates?.tidy(hasDeferredVersions: waitingVersions > 0)
-        let isWhole = !group.required.isEmpty
-        var batch = ApplyBatch(backlog, usesSavepoints: isWhole && waitingVersions > 0, source: isWhole ? .group : .partOfGroup)
+        var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && waitingVersions > 0, source: .group)
         do throws(StoreError) {
             let reply = try merge(group, without: excluded, &batch)
             if !batch.refused.isEmpty { notePendingRows(of: group) }
@@ -33,7 +32,9 @@ extension Store {
 
     /// Remembers the rows of the withheld and refused chunks, because updates of them have to wait.
     private func notePendingRows(of group: VersionGroup) {
-        for chunk in group.chunks where !ledger.contains(chunk.id) { backlog.waitingUpdates?.pending.note(chunk, isStored: false, replica) }
+        for chunk in group.chunks where !ledger.isComplete(chunk.id.actor, chunk.id.version) {
+            backlog.waitingUpdates?.pending.note(chunk, replica)
+        }
     }
 
     private func merge(_ group: VersionGroup, without others: [RefusedChunk], _ batch: inout ApplyBatch) throws(StoreError) -> StoreReply {

@@ -106,6 +106,9 @@ package struct HostView: Hashable, Sendable {
     /// The host has received everything that its peers had at some moment since its start. The schema may still defer some of it.
     package var hasCaughtUp: Bool { evidence != .none }
 
+    /// It has caught up at least with the built-in tables and the cluster records, and has loaded its catalog.
+    package var hasCatalog: Bool { hasCaughtUp || catalogPhase != nil && catalogPhase != .loading }
+
     /// `caught_up` in the status and in health reports.
     package var isComplete: Bool { evidence == .noPeers || hasCaughtUp && isReady }
 

@@ -172,7 +172,7 @@ package final class AvailabilityController: Controller {
         // The remembered members are many only right after a start, and nothing about them is urgent.
         if !isTimerSet {
             let node = context.node
-            changeMembers(in: context) { $0.advance(to: now) { node.health(of: $0).map { ($0.health.hasCaughtUp, $0.hasLeft) } } }
+            changeMembers(in: context) { $0.advance(to: now) { node.health(of: $0).map { ($0.mayTakeName, $0.hasLeft) } } }
             if standings != nil { merges.advance(to: now, isFailing: node.isMergeFailing, lack: node.lack) }
         }
         members.advance(to: now, silence: now - (context.heardAt ?? startedAt))
@@ -317,8 +317,10 @@ package final class AvailabilityController: Controller {
 
     private func publish(_ new: HostView, in context: any ControllerContext) {
         for (level, text) in new.messages(since: told.view) { context.log(level, text) }
+        let hasSettled = new.hasCatalog && !told.view.hasCatalog && standings != nil
         told.view = new
         context.emit(.publish(new))
+        if hasSettled { context.emit(.report) }
     }
 
     private func tellNode(in context: any ControllerContext) {
@@ -367,6 +369,8 @@ package final class AvailabilityController: Controller {
 }
 
 extension MemberHealth {
+    /// The rows under its name are its own, and no longer those of a predecessor.
+    fileprivate var mayTakeName: Bool { health.hasCaughtUp || health.checks?.isSettled == true }
     fileprivate var hasLeft: Bool { departure?.state == .left }
 }
 

@@ -57,8 +57,9 @@ package final class TokenController: Controller {
         // The new secret of a rotation is still waiting for the store.
         let isMerging = !arrived.isEmpty && context.node.status.pendingChunks > 0
         if isMerging { context.wake(self, at: context.now + .seconds(1)) }
-        let isComplete = view.mayAnswer && (view.mayRepair || view.phase == .removed) && !isMerging
-        let state: TokenState = view.delaysWrites(toBuiltInTables: false) ? .delayed : isComplete ? .complete : .incomplete
+        let isComplete = view.mayServeCatalog && (view.mayRepairCatalog || view.phase == .removed) && !isMerging
+        let isDelayed = view.delaysWrites(toBuiltInTables: false) && view.catalogPhase == nil
+        let state: TokenState = isDelayed ? .delayed : isComplete ? .complete : .incomplete
         var facts = Facts(records: stored + arrived, state: state)
         if context.settings.mutant == .revocationsIgnored { facts.records.removeAll { $0.key.hasPrefix("revoked/") } }
         guard !isGiving, facts != given else { return }

@@ -22,6 +22,8 @@ package struct CheckEvidence: Hashable, Sendable {
     package var failures: [UInt32] = []
     /// The agent's next stop is not a restart, so its instances drop out at once.
     package var leaves = false
+    /// The agent has corrected the rows that it has found under its name.
+    package var isSettled = false
     /// The member's incarnation when it published this. One that was declared down returns with a higher one.
     var incarnation: UInt64 = 0
 
@@ -40,7 +42,7 @@ package struct CheckEvidence: Hashable, Sendable {
         writer.writeVarint(version)
         writer.writeRecord { fields in
             fields.writeVarint(incarnation)
-            fields.write(UInt8((isChange ? 1 : 0) | (leaves ? 2 : 0)))
+            fields.write(UInt8((isChange ? 1 : 0) | (leaves ? 2 : 0) | (isSettled ? 4 : 0)))
             fields.writeList(failures.count > Self.failureLimit ? [] : failures) { $0.write($1) }
         }
     }
@@ -53,7 +55,7 @@ package struct CheckEvidence: Hashable, Sendable {
         var fields = try reader.readRecord()
         incarnation = try fields.readVarint()
         let flags = try fields.readByte()
-        (isChange, leaves) = (flags & 1 != 0, flags & 2 != 0)
+        (isChange, leaves, isSettled) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
         for _ in 0..<(try fields.readCount(limit: Self.failureLimit, of: "failed checks")) { failures.append(try fields.readUInt32()) }
     }
 }

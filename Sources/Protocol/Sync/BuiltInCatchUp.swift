@@ -1,3 +1,9 @@
+extension MemberFeatures {
+    /// In a session for the built-in tables, the member also sends cluster records, and names the reduced versions that need a version of
+    /// other tables.
+    package static let builtInDependencies = MemberFeatures(rawValue: 1 << 34)
+}
+
 /// The state of the separate catch-up of the built-in tables (`docs/internals/anti-entropy.md`, "Built-in tables").
 struct BuiltInCatchUp: Sendable {
     /// How often the node looks whether sync is delayed, and how long a transfer must have taken to count as a delay.
@@ -40,6 +46,10 @@ struct BuiltInSession: Sendable {
     private(set) var content = HeldChunks()
     /// The versions that wrote both built-in and other tables. They are left to the ordinary sessions.
     private(set) var mixed = VersionSets()
+    /// The reduced versions that one of those may have overwritten.
+    private(set) var dependent = VersionSets()
+    /// The current round has left out cells, which the versions that the server has gained since may have overwritten.
+    private var omitsCells = true
 
     init(id: SessionID, server: MemberRecord, decoder: FrameDecoder, passedOver: VersionSets, now: Instant) {
         (self.id, self.server, self.decoder, examined, heardAt) = (id, server, decoder, passedOver, now)
@@ -58,10 +68,14 @@ struct BuiltInSession: Sendable {
         guard asked.contains(where: { $0.actor == chunk.id.actor && $0.versions.contains(chunk.id.version) }) else {
             throw MalformedInput("chunk \(chunk.id) was not asked for")
         }
-        if chunk.body.isEmpty { mixed.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) } else { content.append(chunk, now: now) }
+        omitsCells = omitsCells || chunk.ties == .reduced
+        guard chunk.body.isEmpty else { return content.append(chunk, now: now) }
+        let version = IntervalSet(chunk.id.versions)
+        if chunk.ties == .reduced { dependent.insert(version, of: chunk.id.actor) } else { mixed.insert(version, of: chunk.id.actor) }
     }
 
     mutating func take(_ empties: [EmptyVersions], now: Instant) {
+        omitsCells = omitsCells || !empties.isEmpty
         for range in empties { for range in asked.restricting(range) { content.append(range, now: now) } }
     }
 
@@ -80,10 +94,13 @@ struct BuiltInSession: Sendable {
         return ledger.unapplied(among: rest)
     }
 
+    /// Whether the session has examined every version that can have overwritten its content.
+    func isClosed(_ ledger: VersionLedger) -> Bool { !omitsCells || unexamined(ledger).isEmpty }
+
     /// Returns the next request's wants, or nothing if the session is done.
     mutating func nextWants(limit: Int, _ ledger: VersionLedger) -> [ReadRequest.Want] {
-        if queued.isEmpty, rounds < Self.roundLimit {
-            rounds += 1
+        if queued.isEmpty, omitsCells, rounds < Self.roundLimit {
+            (rounds, omitsCells) = (rounds + 1, false)
             queued = unexamined(ledger).flatMap { actor, versions in versions.ranges.reversed().map { .versions(actor, $0) } }
             examined.insert(offered)
         }

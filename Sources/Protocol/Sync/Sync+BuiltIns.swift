@@ -115,13 +115,30 @@ extension Sync {
         builtIns?.passedOver = passedOver
         builtIns?.submitted = fetched
         builtIns?.notBefore = now + (isRepeated ? BuiltInCatchUp.blockedPause : BuiltInCatchUp.interval)
-        if session.standing == .current, !caughtUp.isComplete { builtInsToApply = fetched }
+        let namesDependent = context.features(of: session.server.actor).contains(.builtInDependencies)
+        if namesDependent, session.standing == .current, !caughtUp.isComplete {
+            builtInsToApply = fetched
+            builtInsToApply?.insert(session.mixed)
+        }
         guard !content.isEmpty else { return }
-        let omitsCells = !content.empties.isEmpty || content.chunks.contains { $0.ties == .reduced }
-        if omitsCells, ledger.hasApplied(session.mixed), session.unexamined(ledger).isEmpty {
+        let (omitsCells, isClosed) = (!content.empties.isEmpty || content.chunks.contains { $0.ties == .reduced }, session.isClosed(ledger))
+        if omitsCells, isClosed, ledger.hasApplied(session.mixed) {
             return submit(CatchUp.Release(content: content, required: fetched), now: now, context: context, into: &outputs)
         }
-        // The versions that were left out may have overwritten cells. The store then hides only the rows that lack some.
-        outputs.append(.arrivedTogether(VersionGroup(chunks: content.chunks, empties: content.empties)))
+        if omitsCells, isClosed, namesDependent {
+            // Nothing says what has overwritten an empty version, but no row needs it.
+            var independent = HeldChunks()
+            for chunk in content.chunks where !session.dependent.contains(chunk.id) {
+                // A whole update of a row whose insert is left out must wait for it, as a broadcast would.
+                independent.append(
+                    chunk.ties == .reduced ? chunk : Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body), now: now)
+            }
+            guard !independent.isEmpty else { return }
+            return submit(
+                CatchUp.Release(content: independent, required: independent.versions.all), now: now, context: context, into: &outputs)
+        }
+        // Chunks that have all their cells are as good as broadcasts. The others lack what overwrote them.
+        let whole = content.chunks.filter { $0.ties != .reduced }.map { Chunk(id: $0.id, timestamp: $0.timestamp, body: $0.body) }
+        outputs.append(.arrivedTogether(VersionGroup(chunks: whole, empties: [])))
     }
 }

@@ -19,6 +19,7 @@ struct HeldRows {
         /// It waits for its row's insert.
         let isWaiting: Bool
 
+        var lastSequence: UInt64 { change.cells.reduce(change.sentinel?.sequence ?? 0) { max($0, $1.sequence) } }
         var change: RowChange { changeset.rows[0] }
         var table: Changeset.Table { changeset.tables[0] }
 

@@ -50,6 +50,14 @@ struct KeyListBuilder {
     /// Lists the table without any row, because the version may lack dropped cells of it.
     mutating func mention(_ table: Table) { _ = groupIndex(table) }
 
+    /// The held rows, which are listed once they are merged.
+    private(set) var heldCount = 0
+
+    mutating func addHeldRow(of table: Table) {
+        mention(table)
+        heldCount += 1
+    }
+
     /// Adds a row of another list.
     mutating func add(_ row: ListedRow, of table: Table) {
         switch row {

@@ -25,7 +25,7 @@ struct KeyPageWriter {
         for table in keys.tables where !tables.contains(table) { tables.append(table) }
         // The first page also covers all earlier sequence numbers.
         pages.append((isEmpty ? 0 : first, keys.finish()))
-        rows += keys.rowCount
+        rows += keys.rowCount + keys.heldCount
         guard rows > KeyPages.rowLimit else { return }
         isPaged = true
         for page in pages { try KeyPages.insert(connection, id: id, first: page.first, keys: page.keys) }

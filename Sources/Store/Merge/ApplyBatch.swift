@@ -326,8 +326,8 @@ struct ApplyBatch {
     private mutating func buffer(_ chunk: Chunk, _ claimed: IntervalSet?, _ site: Int, waitsFor reason: DeferralReason?)
         throws(MergeFailure)
     {
-        if reason != nil { backlog.waitingUpdates?.pending.note(chunk, isStored: true, replica) }
         try backlog.countDeferred(chunk, site: site, reason: reason)
+        if backlog.deferred.versions > 0 { backlog.waitingUpdates?.pending.noteBuffered(ActorVersion(chunk.id.actor, chunk.id.version)) }
         if reason == nil { try backlog.checkPartialLimit(for: chunk, site: site) }
         if reason != nil { deferred.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
         if claimed != nil { thin.append(chunk.id) }

@@ -11,10 +11,14 @@ struct PendingRows {
         let isStored: Bool
     }
 
+    private static let unreadLimit: UInt64 = 4_096
+
     /// The earliest writer of each incarnation of a row. Never iterated in an order that matters.
     private var writers: [UInt64: Writer] = [:]
     /// The `schemaRevision` for which the deferred versions were read.
     private var revision: UInt64?
+    /// The versions that may have been deferred since, and are read when they are needed.
+    private var unread = VersionSets()
     /// Some rows did not fit within `WaitingUpdates.limit`.
     private(set) var isIncomplete = false
 
@@ -23,7 +27,14 @@ struct PendingRows {
         mixed(key.withUnsafeBytes { keyHash($0) } ^ UInt64(truncatingIfNeeded: table.id))
     }
 
-    mutating func note(_ chunk: Chunk, isStored: Bool, _ replica: ReplicaState) {
+    /// Call for each chunk that is buffered while versions are deferred.
+    mutating func noteBuffered(_ version: ActorVersion) {
+        if revision != nil { unread.insert(IntervalSet(version.version...version.version), of: version.actor) }
+        // Reading everything again is no more work than that.
+        if unread[version.actor]?.count ?? 0 > Self.unreadLimit { invalidate() }
+    }
+
+    mutating func note(_ chunk: Chunk, isStored: Bool = false, _ replica: ReplicaState) {
         guard !isIncomplete, let changeset = try? ChangesetCodec.decode(chunk.body) else { return }
         let writer = Writer(version: ActorVersion(chunk.id.actor, chunk.id.version), timestamp: chunk.timestamp, isStored: isStored)
         let tables = changeset.tables.map { described -> (table: Table, order: KeyOrder?)? in
@@ -42,38 +53,50 @@ struct PendingRows {
     /// When the earliest pending version that writes this incarnation of the row was committed.
     mutating func firstWrite(of row: RowChange, hash: UInt64, _ replica: ReplicaState) throws(StoreError) -> HybridTimestamp? {
         if revision != replica.schemaRevision { try readDeferred(replica) }
+        if !unread.isEmpty {
+            for (actor, versions) in unread {
+                // The last chunk of a version notes it again.
+                for version in versions.ranges.joined() where replica.ledger[actor]?.partials[version]?.missing.isEmpty == true {
+                    if let site = replica.sites.ordinal(of: actor) { try read(site: site, version: version, replica) }
+                }
+            }
+            unread = VersionSets()
+        }
         return writers[hash &+ row.causalLength].flatMap { isPending($0, replica) ? $0.timestamp : nil }
     }
 
     /// Call before deferred versions are merged that did not fit the schema or the pauses before.
-    mutating func invalidate() { revision = nil }
+    mutating func invalidate() { (revision, unread) = (nil, VersionSets()) }
 
     /// - Parameter keepsUnstored: withheld and refused versions can still arrive.
     mutating func prune(keepsUnstored: Bool, _ replica: ReplicaState) {
         guard !writers.isEmpty else { return }
         writers = writers.filter { (keepsUnstored || $0.value.isStored) && isPending($0.value, replica) }
-        if isIncomplete, !keepsUnstored, writers.count < WaitingUpdates.limit { (isIncomplete, revision) = (false, nil) }
+        if isIncomplete, !keepsUnstored, writers.count < WaitingUpdates.limit {
+            isIncomplete = false
+            invalidate()
+        }
     }
 
     private func isPending(_ writer: Writer, _ replica: ReplicaState) -> Bool {
         !replica.ledger.isComplete(writer.version.actor, writer.version.version)
     }
 
-    /// Versions that fit the schema by now are left out, because they are about to be merged.
     private mutating func readDeferred(_ replica: ReplicaState) throws(StoreError) {
         writers = writers.filter { !$0.value.isStored && isPending($0.value, replica) }
-        isIncomplete = isIncomplete && !writers.isEmpty
-        let wasIncomplete = isIncomplete
+        let hasLostRows = isIncomplete && !writers.isEmpty
         isIncomplete = false
         let deferred = try replica.connection.prepareUncached("SELECT site, version FROM __patina_waiting")
-        while try deferred.step() {
-            let (site, version) = (Int(deferred.integer(0)), deferred.unsigned(1))
-            let pieces = try Bookkeeping.readBuffered(
-                replica.connection, site: site, actor: replica.sites.actors[site], version...version, withBodies: true)
-            guard pieces.contains(where: { $0.claimed != nil || !Self.fits($0.chunk, replica.catalog) }) else { continue }
-            for piece in pieces { note(piece.chunk, isStored: true, replica) }
-        }
-        (isIncomplete, revision) = (isIncomplete || wasIncomplete, replica.schemaRevision)
+        while try deferred.step() { try read(site: Int(deferred.integer(0)), version: deferred.unsigned(1), replica) }
+        (isIncomplete, revision, unread) = (isIncomplete || hasLostRows, replica.schemaRevision, VersionSets())
+    }
+
+    /// A version that fits the schema by now is left out, because it is about to be merged.
+    private mutating func read(site: Int, version: UInt64, _ replica: ReplicaState) throws(StoreError) {
+        let pieces = try Bookkeeping.readBuffered(
+            replica.connection, site: site, actor: replica.sites.actors[site], version...version, withBodies: true)
+        guard pieces.contains(where: { $0.claimed != nil || !Self.fits($0.chunk, replica.catalog) }) else { return }
+        for piece in pieces { note(piece.chunk, isStored: true, replica) }
     }
 
     private static func fits(_ chunk: Chunk, _ catalog: Catalog) -> Bool {

@@ -127,7 +127,8 @@ struct RowMerger {
     /// Holds a change that would create its row without being its insert. Returns false if the change is to be merged.
     private mutating func waitsForInsert(_ row: RowChange, _ table: Table) throws(StoreError) -> Bool {
         guard let (updates, source, written) = waits else { return false }
-        guard row.causalLength & 1 == 1, try updates.mustWait(row, in: table, from: source, written: written) else {
+        let name = ActorVersion(clocks.sites.actors[site], version)
+        guard row.causalLength & 1 == 1, try updates.mustWait(row, in: table, from: source, of: name, written: written) else {
             if catalog.held.waiting > 0 { try updates.rowArrived(row.key, in: table) }
             return false
         }
@@ -148,7 +149,7 @@ struct RowMerger {
     /// Holds the change of a row that cannot exist here.
     private mutating func hold(_ row: RowChange, _ table: Table, _ existence: UInt64?, _ reason: String) throws(StoreError) {
         try HeldRows(clocks: clocks).hold(row, of: table, site: site, version: version, existence: existence, reason: reason)
-        keys.mention(table)
+        keys.addHeldRow(of: table)
         heldRows += 1
     }
 

@@ -5,7 +5,7 @@ import PatinaCore
 ///
 /// A waiting change is a held row. Its version is complete, and the version's other rows are visible.
 final class WaitingUpdates {
-    /// Beyond these limits, an update creates its row.
+    /// Beyond these limits, a version that would have to wait is refused.
     static let limit = 262_144
     private static let byteLimit = 256 << 20
     /// The number of reviews without missing versions after which an insert counts as lost. Sync notices a new version in less time.
@@ -21,8 +21,6 @@ final class WaitingUpdates {
         case alone
         /// It came with everything else that its server had, so with what is left of the insert.
         case group
-        /// The same, but some versions may have been left out.
-        case partOfGroup
         /// It has been waiting. `nothingIsMissing` means that a catch-up has just closed the last gap.
         case retry(nothingIsMissing: Bool)
     }
@@ -40,26 +38,21 @@ final class WaitingUpdates {
     init(_ replica: ReplicaState) { self.replica = replica }
 
     /// Whether a change must wait instead of creating its row.
-    func mustWait(_ row: RowChange, in table: Table, from source: Source, written: HybridTimestamp) throws(StoreError) -> Bool {
-        guard row.cells.count < table.columns.count, !ControlTable.includes(table.name) else { return false }
+    func mustWait(_ row: RowChange, in table: Table, from source: Source, of version: ActorVersion, written: HybridTimestamp)
+        throws(StoreError) -> Bool
+    {
+        guard row.sentinel == nil, (1..<max(table.columns.count, 1)).contains(row.cells.count), !ControlTable.includes(table.name) else {
+            return false
+        }
         let hash = PendingRows.hash(row.key, in: table)
-        // The built-in tables catch up without the versions that also wrote other tables, and those may have any of a row's cells.
-        var needsAllColumns = false
+        let pendingWrite = try pending.firstWrite(of: row, hash: hash, replica)
         switch source {
         case .retry(let nothingIsMissing):
-            guard try pending.firstWrite(of: row, hash: hash, replica) == nil else { return true }
             let waited = calmReviews - (try loadedTimes()[hash] ?? 0)
-            return pending.isIncomplete || !nothingIsMissing && waited < Self.patience
-        case .partOfGroup: needsAllColumns = BuiltInTableNames.all.contains(table.name)
-        case .alone, .group: break
+            return pendingWrite != nil || pending.isIncomplete || !nothingIsMissing && waited < Self.patience
+        case .alone where !resemblesInsert(row, in: table, of: version): break
+        case .alone, .group: guard let pendingWrite, pendingWrite < written else { return false }
         }
-        guard row.sentinel == nil ? !row.cells.isEmpty : needsAllColumns, replica.catalog.held.waiting < Self.limit,
-            replica.catalog.held.waitingBytes < Self.byteLimit
-        else { return false }
-        var isUpdate = needsAllColumns
-        if case .alone = source { isUpdate = !Self.resemblesInsert(row, in: table) }
-        if !isUpdate, let first = try pending.firstWrite(of: row, hash: hash, replica) { isUpdate = first < written }
-        guard isUpdate else { return false }
         let others = try loadedTimes()[hash] == nil ? [] : HeldRows(clocks: replica.clocks).readWaiting(table.wireID, key: row.key)
         var columns = Set(row.cells.map(\.column))
         for other in others where other.change.causalLength == row.causalLength {
@@ -67,16 +60,24 @@ final class WaitingUpdates {
         }
         // Updates may have overwritten all of the insert.
         guard columns.count < table.columns.count else { return false }
+        guard replica.catalog.held.waiting < Self.limit, replica.catalog.held.waitingBytes < Self.byteLimit else {
+            throw .tooLarge(message: "table \(table.name): \(replica.catalog.held.waiting) updates already wait for their rows' inserts")
+        }
         if others.isEmpty { since?[hash] = calmReviews }
         return true
     }
 
     /// An insert under an older schema lacks columns too, and should not be delayed. A wrong "yes" matters only if the change overtakes
     /// an insert that the store has not seen, and a wrong "no" delays the row until nothing is missing.
-    private static func resemblesInsert(_ row: RowChange, in table: Table) -> Bool {
+    private func resemblesInsert(_ row: RowChange, in table: Table, of version: ActorVersion) -> Bool {
         guard row.causalLength == 1 else { return false }
-        if row.cells.allSatisfy({ $0.columnVersion >= leastStamp }) { return row.cells.count * 2 >= table.columns.count }
-        return row.cells.contains { $0.columnVersion == 1 }
+        guard row.cells.allSatisfy({ $0.columnVersion >= Self.leastStamp }) else { return row.cells.contains { $0.columnVersion == 1 } }
+        // Stamps say nothing, so the writer's previous version must be here, and the columns must look like an earlier schema's.
+        let (entry, previous) = (replica.ledger[version.actor], version.version - 1)
+        guard previous == 0 || entry?.isComplete(previous) == true || entry?.partials[previous]?.missing.isEmpty == true else {
+            return false
+        }
+        return row.cells.count * 2 >= table.columns.count || row.cells.allSatisfy { $0.column < row.cells.count }
     }
 
     /// Call when a merge has created or deleted a row, while any change waits.

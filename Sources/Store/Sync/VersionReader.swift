@@ -27,8 +27,8 @@ struct VersionReader {
         var rowsLeft: Int
         /// False when the database has no thin version, so that no version needs that lookup.
         let hasThinVersions: Bool
-        /// The ids of the built-in tables, if the request selects their versions.
-        var builtIns: [Int64]?
+        /// Set if the request selects the versions of built-in tables.
+        var builtIns: BuiltInDependencies?
 
         /// Takes a chunk if it fits, or if it is the first.
         mutating func take(_ chunk: Chunk) -> Bool {
@@ -76,7 +76,7 @@ struct VersionReader {
     func answer(_ request: ReadRequest) throws(StoreError) -> StoreReply {
         try refreshClocksIfNeeded()
         var answer = Answer(byteLimit: request.byteLimit, rowsLeft: rowLimit, hasThinVersions: try ThinVersions.areThere(connection))
-        if request.selectsBuiltIns { answer.builtIns = BuiltInTableNames.all.compactMap { clocks.catalog.table(named: $0)?.id } }
+        if request.selectsBuiltIns { answer.builtIns = BuiltInDependencies(clocks) }
         var remaining: [ReadRequest.Want] = []
         for (index, want) in request.wants.enumerated() {
             let rest: [ReadRequest.Want]
@@ -168,13 +168,14 @@ struct VersionReader {
         return nil
     }
 
-    /// Serves the versions of a range that wrote only to built-in tables, and names those that wrote to other tables too, because they
-    /// may have overwritten the former. Returns what did not fit.
+    /// Serves the versions of a range that wrote only to built-in tables, and names those that wrote to other tables too, and those that
+    /// these may have overwritten. Returns what did not fit.
     private func serveBuiltIns(_ actor: ActorID, _ versions: ClosedRange<UInt64>, into answer: inout Answer) throws(StoreError)
         -> [ReadRequest.Want]
     {
         let (low, high) = (max(versions.lowerBound, 1), min(versions.upperBound, Bookkeeping.lastVersion))
-        guard let builtIns = answer.builtIns, !builtIns.isEmpty, let site = sites.ordinal(of: actor), low <= high else { return [] }
+        guard let builtIns = answer.builtIns?.tables, let site = sites.ordinal(of: actor), low <= high else { return [] }
+        let records = clocks.catalog.table(named: ClusterRecord.table).map { [$0.id] }
         let statement = try connection.statement(.versionsInRange)
         try statement.bind(1, Bookkeeping.versionID(site, low))
         try statement.bind(2, Bookkeeping.versionID(site, high))
@@ -184,19 +185,39 @@ struct VersionReader {
             guard answer.versionsLeft > 0, answer.rowsLeft > 0 else { return [.versions(actor, low...version)] }
             answer.rowsLeft -= 1
             // An ordinary request reports a damaged list.
-            guard let tables = try? KeyList.tables(keys, in: clocks.catalog), tables.contains(where: builtIns.contains) else { continue }
+            guard let tables = try? KeyList.tables(keys, in: clocks.catalog), tables == records || tables.contains(where: builtIns.contains)
+            else { continue }
             answer.versionsLeft -= 1
             let stored = StoredVersion(
                 actor: actor, site: site, version: version, timestamp: HybridTimestamp(ntp64: statement.unsigned(1)),
                 lastSequence: statement.unsigned(2), keys: keys)
-            if tables.allSatisfy(builtIns.contains) {
+            guard let name = ChunkID(actor: actor, version: version, sequences: 0...0, lastSequence: stored.lastSequence) else { continue }
+            if tables == records {
+                guard try serveRecords(stored, into: &answer) else { return [.versions(actor, low...version)] }
+            } else if tables.allSatisfy(builtIns.contains) {
+                let count = answer.chunks.count
                 let rest = try serve(stored, only: nil, into: &answer)
+                let isReduced = !rest.isEmpty || answer.chunks[count...].contains { $0.ties == .reduced }
+                if isReduced, try answer.builtIns?.isDependent(stored) == true {
+                    answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: [], ties: .reduced))
+                }
                 if !rest.isEmpty { return rest + wants(actor, low, below: version) }
-            } else if let id = ChunkID(actor: actor, version: version, sequences: 0...0, lastSequence: stored.lastSequence) {
-                answer.chunks.append(Chunk(id: id, timestamp: stored.timestamp, body: []))
+            } else {
+                answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: []))
             }
         }
         return []
+    }
+
+    /// Serves a version of cluster records, such as a revocation, unless it changes the schema: a drop must not overtake the copy of its
+    /// rows. Returns false if the response is full.
+    private func serveRecords(_ stored: StoredVersion, into answer: inout Answer) throws(StoreError) -> Bool {
+        guard answer.bytes < answer.byteLimit || answer.chunks.isEmpty else { return false }
+        var own = Answer(byteLimit: limits.syncRequestBytes, rowsLeft: rowLimit, hasThinVersions: answer.hasThinVersions)
+        guard try serve(stored, only: nil, into: &own).isEmpty, !own.chunks.contains(where: \.hasSchemaRecords) else { return true }
+        answer.chunks += own.chunks
+        answer.bytes += own.bytes
+        return true
     }
 
     // MARK: Sequence numbers of one version
@@ -276,6 +297,7 @@ struct VersionReader {
     private func servePages(
         _ stored: StoredVersion, only sequences: IntervalSet?, _ thin: ThinVersions, into answer: inout Answer
     ) throws(StoreError) -> [ReadRequest.Want] {
+        let held = try HeldRows(clocks: clocks).read(site: stored.site, version: stored.version)
         let all = IntervalSet(0...stored.lastSequence)
         let wanted = sequences.map { $0.intersection(all) } ?? all
         let omitted: [Changeset.Table]
@@ -308,7 +330,7 @@ struct VersionReader {
                 answer.rowsLeft -= KeyPages.pageRows
                 var part = stored
                 part.keys = page.keys
-                let rows = try VersionRows(part, clocks: clocks, thin: nil, within: page.sequences)
+                let rows = try VersionRows(part, clocks: clocks, thin: nil, within: page.sequences, held: held)
                 if !rows.isEmpty { isEmpty = false }
                 cutter.ties = rows.ties
                 isStopped = try !rows.add(page.sequences.clamped(to: range), to: &cutter, take)
@@ -320,5 +342,13 @@ struct VersionReader {
         }
         if isEmpty { answer.takeEmpty(stored.actor, stored.version...stored.version) }
         return rest.isEmpty ? [] : [.sequences(stored.actor, version: stored.version, rest)]
+    }
+}
+
+extension Chunk {
+    fileprivate var hasSchemaRecords: Bool {
+        (try? ChangesetCodec.decode(body))?.rows.contains { row in
+            if case .text(let kind)? = (try? PackedKey.decode(row.key))?.first { kind.starts(with: "schema".utf8) } else { true }
+        } ?? true
     }
 }

@@ -51,8 +51,10 @@ struct VersionRows {
     /// - Parameters:
     ///   - thin: the names that the version may lack; nil when they are irrelevant.
     ///   - sequences: restricts the rows and cells to these sequence numbers; nil selects all.
+    ///   - held: the version's held rows, if the caller has read them for several pages.
     init(
-        _ stored: StoredVersion, clocks: ClockTables, thin: ThinVersions?, within wanted: ClosedRange<UInt64>? = nil
+        _ stored: StoredVersion, clocks: ClockTables, thin: ThinVersions?, within wanted: ClosedRange<UInt64>? = nil,
+        held known: [HeldRows.Kept]? = nil
     ) throws(StoreError) {
         self.stored = stored
         self.clocks = clocks
@@ -71,7 +73,8 @@ struct VersionRows {
         for (table, row) in listed {
             if let row = try read(row, table, within: wanted) { rows.append(row) }
         }
-        for held in try HeldRows(clocks: clocks).read(site: stored.site, version: stored.version) {
+        let allHeld = if let known { known } else { try HeldRows(clocks: clocks).read(site: stored.site, version: stored.version) }
+        for held in allHeld where held.sequence <= wanted?.upperBound ?? .max && held.lastSequence >= wanted?.lowerBound ?? 0 {
             if let row = row(of: held, within: wanted) { rows.append(row) }
         }
         // A rowid may be listed twice when pieces of a row met different causal lengths. Both entries find the same cells.

@@ -145,12 +145,12 @@ final class ServiceChecker {
         return isQuick && servedSince < state.leftAt && state.failsToStartAt < state.leftAt ? .bridged : .exempt(.liveInstances)
     }
 
-    /// A host that says that it is not ready may give errors while a peer is away.
+    /// A host that says that it is not ready may give errors while a peer is away, or while it refuses outdated versions.
     ///
     /// A host whose disk has recovered gets what it could not store with its next sync, which may be a whole interval away.
     private func isUpToDate(_ observer: SimulatedHost) -> Bool {
-        history.isPast(observer.upSince, by: FaultHistory.catchUpTime)
-            && (observer.isReady || history.isPast(history.peersWorkSince(of: observer), by: FaultHistory.catchUpTime))
+        let canCatchUp = !history.hasExpiredTombstones && history.isPast(history.peersWorkSince(of: observer), by: FaultHistory.catchUpTime)
+        return history.isPast(observer.upSince, by: FaultHistory.catchUpTime) && (observer.isReady || canCatchUp)
             && history.isPast(history[observer].faultyDiskAt, by: observer.settings.sync.maximumInterval)
     }
 

@@ -88,7 +88,7 @@ extension SwarmFeature {
 
     private static let services = SwarmFeature(
         name: "services", faultKinds: ["register", "deregister", "drain", "backend-failure", "random-service", "put"],
-        bits: ["builtInsFirst", "checkEvidence"],
+        bits: ["builtInsFirst", "builtInDependencies", "checkEvidence"],
         metrics: ["host.live_instances", "host.dead_instances", "host.bridged_restarts", "host.watched_changes"], fewestNodes: 2
     ) { draw in
         draw.set("node.availability.last_known_time", among: "20s", "300s")

@@ -83,6 +83,7 @@ struct SharedSchemaDriver {
 
     /// Ends a transaction with DDL. Its records come first in its version. Release 0.5.0 needs them in a version of their own.
     func finishSchemaChanges(_ flush: () throws(StoreError) -> TransactionOutcome) throws(StoreError) -> TransactionOutcome {
+        try RewrittenRows(replica: replica).mark()
         try IDFinalizer(replica: replica).run()
         let end = try MigrationCommit(replica).prepare()
         // The commit then ends the `SchemaTransaction`.

@@ -187,7 +187,8 @@ struct SchemaRevertCommand: ParsableCommand {
         commandName: "revert", abstract: "Undo a change of the shared schema on all hosts.",
         discussion: """
             The command makes a new change that undoes the given one. A dropped table or column returns with its values until \
-            db.drop_retention has passed. The values of a column come from this host, which refuses if it may lack some.
+            db.drop_retention has passed. The values of a column come from this host, which refuses if it may lack some. \
+            It also refuses a change whose transaction rewrote the table's rows, such as a type change.
 
             Exit codes: 0 the change was reverted; 1 it was not.
             """)
@@ -197,7 +198,7 @@ struct SchemaRevertCommand: ParsableCommand {
     @Argument(help: ArgumentHelp("The change's ID, as `patina schema history` prints it.", valueName: "id"))
     var id: String
 
-    @Flag(help: "Restore a dropped column even if this host may lack values, or they exceed one transaction.")
+    @Flag(help: "Revert even if rewritten rows stay as they are, this host may lack values, or they exceed one transaction.")
     var force = false
 
     @Flag(help: "Print JSON.")

@@ -55,7 +55,7 @@ import Testing
         try a.run("CREATE TABLE u (name TEXT PRIMARY KEY, admin DEFAULT 0) \(kind)")
         try a.run("INSERT INTO u VALUES ('ann', 1), ('bob', 1), ('cy', 1), ('di', 0)", "ALTER TABLE u ALTER admin SET DEFAULT 5")
         try a.run("REPLACE INTO u VALUES ('bob', 2)", "ALTER TABLE u DROP admin", "REPLACE INTO u VALUES ('ann')")
-        _ = try a.revertLastChange()
+        _ = try a.revertSchemaChange(try #require(a.schemaHistory().entries.last).id, acceptsGaps: true)
         #expect(try a.text("SELECT admin FROM u ORDER BY name") == ["0", "2", "1", "0"])
     }
 

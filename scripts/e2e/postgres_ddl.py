@@ -67,6 +67,42 @@ def test_schema_files_refuse_ddl(workspace: Workspace) -> None:
     check(refusal.startswith("0A000") and "schema files" in refusal, f"the refusal is: {refusal}")
 
 
+def test_type_changes_are_not_reverted(workspace: Workspace) -> None:
+    """A revert would leave values of the new type under the old one, also those that were written after the change."""
+    agent, port = start(workspace, "node", [])
+
+    def change_and_revert(table: str, change: str, then: str = "SELECT") -> str:
+        execute(port, f"ALTER TABLE {table} ALTER {change}")
+        execute(port, then)
+        history = json.loads(agent.cli("schema", "history", "--json").stdout)["changes"]
+        entry = [each["id"] for each in history if " TYPE " in each["statement"]][-1]
+        return agent.cli("schema", "revert", entry, expect=None).stderr
+
+    execute(port, "CREATE TABLE items (id int PRIMARY KEY, price numeric(10,2)); INSERT INTO items VALUES (1, 19.99)")
+    execute(port, "CREATE TABLE events (id int PRIMARY KEY, at timestamp, n int)")
+    refusal = change_and_revert("items", "price TYPE integer USING price * 100")
+    check("items.price has values of the new type" in refusal and "USING" in refusal, refusal)
+    check_equal(execute(port, "SELECT price FROM items"), [["1999"]], "the converted price")
+    refusal = change_and_revert("events", "at TYPE bigint USING extract(epoch FROM at)", "INSERT INTO events VALUES (1, 5)")
+    check("events.at has values of the new type" in refusal, refusal)
+    check_equal(change_and_revert("events", "n TYPE bigint"), "", "the revert of a column without values")
+    check_equal(execute(port, "SELECT at, pg_typeof(n) FROM events"), [["5", "integer"]], "the row")
+
+
+def test_catalogue_follows_changes(workspace: Workspace) -> None:
+    """Sessions share the catalogue's rows and tables, but each sees its own settings and the current definitions."""
+    _, port = start(workspace, "node", [])
+    execute(port, "CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t (id serial PRIMARY KEY, m mood)")
+    default = "SELECT column_default FROM information_schema.columns WHERE table_name = 't' AND column_name = 'id'"
+    for path, name in (("public", "t_id_seq"), ("pg_catalog", "public.t_id_seq"), ("public", "t_id_seq")):
+        check_equal(execute(port, f"SET search_path = {path}; {default}"), [[f"nextval('{name}'::regclass)"]], f"the default with {path}")
+    columns = "SELECT string_agg(attname, ' ') FROM pg_attribute WHERE attrelid = 't'::regclass AND attnum > 0"
+    rows = execute(port, f"{columns}; COMMIT; BEGIN; ALTER TABLE t ADD a int; {columns}; ROLLBACK; {columns}")
+    check_equal(rows, [["id m"], ["id m a"], ["id m"]], "the columns around a rollback")
+    execute(port, "ALTER TYPE mood ADD VALUE 'glad'")
+    check_equal(execute(port, "INSERT INTO t (m) VALUES ('glad') RETURNING m"), [["glad"]], "a new label")
+
+
 def test_http_writers_get_defaults(workspace: Workspace) -> None:
     """A row that is written over HTTP gets the defaults of PostgreSQL's DDL."""
     agent, port = start(workspace, "node", [])

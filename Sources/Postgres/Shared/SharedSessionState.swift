@@ -52,7 +52,9 @@ final class SharedSessionState: Sendable {
         }) {
             return known
         }
-        let catalog = SchemaCatalog(schema.declared, partOf: rights == nil ? nil : node.sessionSQL(for: .anonymous).schema().declared)
+        let catalog = SchemaCatalog(
+            schema.declared, partOf: rights == nil ? nil : node.sessionSQL(for: .anonymous).schema().declared,
+            reusing: catalogs.withLock { $0.last?.catalog })
         catalogs.withLock { catalogs in
             // Revisions grow, and a session keeps the catalog that it still uses.
             catalogs.removeAll { $0.revision + 1 < schema.revision }

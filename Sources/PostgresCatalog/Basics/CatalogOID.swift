@@ -22,6 +22,9 @@ struct CatalogOID {
     /// Clients write OIDs into SQL as int4 constants, so they stay below 2^31.
     private static let range: Range<UInt32> = 100_000..<0x7FFF_FFFF
     private var taken: Set<UInt32> = []
+    /// The offsets that `make` has assigned, in order, and how often one was taken already.
+    private(set) var assigned: [UInt32] = []
+    private(set) var collisions = 0
 
     static func hash(_ parts: [String]) -> Fingerprint {
         var hasher = Fingerprint.Hasher()
@@ -33,7 +36,15 @@ struct CatalogOID {
     /// two objects whose hashes collide gets the next free number.
     mutating func make(_ parts: String...) -> UInt32 {
         var offset = UInt32(Self.hash(parts).low % UInt64(Self.range.count))
-        while !taken.insert(offset).inserted { offset = (offset + 1) % UInt32(Self.range.count) }
+        while !taken.insert(offset).inserted { (offset, collisions) = ((offset + 1) % UInt32(Self.range.count), collisions + 1) }
+        assigned.append(offset)
         return Self.range.lowerBound + offset
+    }
+
+    /// Takes offsets that another source has assigned without a collision. Returns false, and takes none, if one is not free here.
+    mutating func take(_ offsets: [UInt32]) -> Bool {
+        guard !offsets.contains(where: taken.contains) else { return false }
+        taken.formUnion(offsets)
+        return true
     }
 }

@@ -130,8 +130,11 @@ package final class CatalogScope: RelationScope, Sendable {
             columns += [RelationColumn(name: "tableoid", number: -6, type: .oid), RelationColumn(name: "xmin", number: -2, type: .xid)]
         }
         let source = Relation.Source.rows { context in
-            let rows = try CatalogRowSource(scope: .of(context), context: context).rows(of: system)
-            return system.isView ? rows : rows.map { $0 + [system.oid.cell, .integer(1)] }
+            let scope = try of(context)
+            return try scope.catalog.systemRows.rows(of: system, scope.session, context) {
+                let rows = CatalogRowSource(scope: scope, context: context).rows(of: system)
+                return system.isView ? rows : rows.map { $0 + [system.oid.cell, .integer(1)] }
+            }
         }
         return Relation(oid: system.oid, schema: system.schema, name: system.name, source: source, columns: columns)
     }

@@ -7,7 +7,7 @@ import PatinaSchema
 /// ALTER TABLE and ALTER SEQUENCE.
 extension DDLTranslator {
     /// Holds the converted values while a column changes its type.
-    private static let conversionColumn = "patina_converted"
+    private static let conversionColumn = ReservedNames.conversionColumn
     /// The most actions in one ALTER TABLE.
     private static let actionLimit = 1_600
     /// Actions that tune PostgreSQL's storage or planner, or that concern objects which no table has here.

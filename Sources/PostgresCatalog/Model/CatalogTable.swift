@@ -133,6 +133,8 @@ final class CatalogTable: Sendable {
     let columns: [CatalogColumn]
     let indexes: [CatalogIndex]
     let constraints: [CatalogConstraint]
+    /// What `CatalogOID.take` needs to reuse this table in another catalogue. Nil if it depends on more than its declaration.
+    let reusableOIDs: [UInt32]?
 
     var comment: String? { declared.annotations[.comment] }
     var primaryKey: CatalogConstraint? { constraints.first { $0.typeCode == "p" } }
@@ -157,9 +159,12 @@ final class CatalogTable: Sendable {
     init(_ table: DeclaredTable, enumerations: BytewiseDictionary<PostgresType>, oids: inout CatalogOID) {
         let kind = table.annotations[.kind].flatMap(Kind.init).flatMap { table.name.utf8.starts(with: $0.prefix.utf8) ? $0 : nil } ?? .table
         (declared, self.kind, name) = (table, kind, String(decoding: table.name.utf8.dropFirst(kind.prefix.utf8.count), as: UTF8.self))
+        let (first, collisions) = (oids.assigned.count, oids.collisions)
         (oid, typeOID, arrayTypeOID) = (oids.make(table.id), oids.make(table.id, "type"), oids.make(table.id, "array"))
         columns = kind == .sequence || kind == .enumeration ? [] : Self.columns(of: table, oid: oid, enumerations, &oids)
         (indexes, constraints) = Self.indexesAndConstraints(of: table, &oids)
+        let mayUseEnumeration = table.columns.contains { $0.annotations[.type]?.hasPrefix("public.") == true }
+        reusableOIDs = mayUseEnumeration || oids.collisions != collisions ? nil : Array(oids.assigned[first...])
     }
 
     /// Reads the annotations of a sequence. Values that are not valid, which only DDL in SQLite's dialect can set, count as absent.

@@ -31,9 +31,12 @@ package final class SchemaCatalog: Sendable {
     private let children: BytewiseDictionary<[CatalogTable]>
     /// The allocator's generation at which no sequence needed a probe.
     private let probedGeneration = Atomic(-1)
+    let systemRows = SystemRowCache()
 
-    /// - Parameter whole: the schema with the tables that the client may not see. It may use the enumerations of its columns regardless.
-    package init(_ schema: DeclaredSchema, partOf whole: DeclaredSchema? = nil) {
+    /// - Parameters:
+    ///   - whole: the schema with the tables that the client may not see. It may use the enumerations of its columns regardless.
+    ///   - other: any catalogue. Its tables are reused where they would be the same, which saves time and does not change the result.
+    package init(_ schema: DeclaredSchema, partOf whole: DeclaredSchema? = nil, reusing other: SchemaCatalog? = nil) {
         let declared =
             schema.visibleTables.filter { !CatalogExtension.isStored(as: $0) }
             + (whole.map { Self.enumerations(of: $0, missingFrom: schema) } ?? [])
@@ -42,12 +45,17 @@ package final class SchemaCatalog: Sendable {
         let sorted = declared.sorted { Bytewise($0.id) < Bytewise($1.id) }
         var ordered = sorted.filter(Self.isEnumeration).map { CatalogTable($0, enumerations: [:], oids: &oids) }
         let enumerations = BytewiseDictionary(ordered.flatMap(Self.types).map { ("public." + $0.sqlName, $0) })
-        ordered += sorted.filter { !Self.isEnumeration($0) }.map { CatalogTable($0, enumerations: enumerations, oids: &oids) }
+        ordered += sorted.filter { !Self.isEnumeration($0) }.map { table in
+            if let known = other?.tablesByID[table.id], known.declared == table, let own = known.reusableOIDs, oids.take(own) {
+                return known
+            }
+            return CatalogTable(table, enumerations: enumerations, oids: &oids)
+        }
         (self.enumerations, extensions) = (enumerations, CatalogExtension.installed(in: schema, &oids))
         let tablesByID = BytewiseDictionary(ordered.map { ($0.declared.id, $0) })
         let tables = declared.compactMap { tablesByID[$0.id] }
         var sequences: [CatalogSequence] = []
-        var objects: [UInt32: Object] = [:]
+        var objects = [UInt32: Object](minimumCapacity: other?.objects.count ?? 0)
         var relations: BytewiseDictionary<[(name: String, oid: UInt32)]> = [:]
         var children: BytewiseDictionary<[CatalogTable]> = [:]
         func add(_ object: Object, _ name: String, _ oid: UInt32) {

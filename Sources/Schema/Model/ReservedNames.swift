@@ -4,6 +4,8 @@ import PatinaSQLite
 package enum ReservedNames {
     /// Part of the name of every table, index and trigger that Patina creates for itself.
     package static let infix = "__patina"
+    /// The PostgreSQL port stages the values of a type change in this column, and drops it in the same statement.
+    package static let conversionColumn = "patina_converted"
 
     /// The prefix or infix that makes a name reserved; nil for a name that a schema may use.
     package static func reservedPart(of name: String) -> String? {

@@ -35,6 +35,7 @@ extension SchemaPayloadWriter {
             writer.word(write.digest)
         }
         flag(entry.isRevertible)
+        if entry.hasRewrittenRows { flag(true) }
     }
 }
 
@@ -59,8 +60,9 @@ extension SchemaPayloadReader {
             let (key, previous, digest) = try (reader.text(), reader.bytes(), reader.word())
             return SchemaRecordKey(key).map { SchemaHistoryEntry.Write(key: $0, previous: SchemaRecordValue(previous), digest: digest) }
         }
+        let isRevertible = try flag() && !writes.contains(nil)
         return SchemaHistoryEntry(
             stamp: stamp, milliseconds: milliseconds, actor: actor, author: author, statement: statement, table: table,
-            writes: writes.compactMap { $0 }, isRevertible: try flag() && !writes.contains(nil))
+            writes: writes.compactMap { $0 }, isRevertible: isRevertible, hasRewrittenRows: (try? flag()) ?? false)
     }
 }

@@ -30,6 +30,8 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
     var writes: [Write]
     /// False if `writes` is incomplete, or if the change is final.
     package internal(set) var isRevertible: Bool
+    /// Its transaction also overwrote or deleted existing values of one of its tables. A revert would not bring those back.
+    package var hasRewrittenRows = false
 
     package var id: String { stamp.id }
 
@@ -41,7 +43,18 @@ package struct SchemaHistoryEntry: Hashable, Sendable {
 
     package func drops(table id: String) -> Bool { writes.contains { $0.key.table == id && $0.dropsTable } }
 
-    var record: ClusterRecord {
+    /// The ids of the existing columns of its table to which it gave another PostgreSQL type.
+    package var retypedColumns: [String] {
+        let own = writes.map(\.key).filter { $0.table === table }
+        return own.compactMap { key in
+            guard case .column(let id) = key.object, key.attribute == .annotation(PostgresShorthand.typeKey),
+                !own.contains(SchemaRecordKey(key.table, key.object, .creation))
+            else { return nil }
+            return id
+        }
+    }
+
+    package var record: ClusterRecord {
         let payload = SchemaPayloadWriter.payload { $0.historyEntry(self) }
         return ClusterRecord(kind: .schemaHistory, key: id, value: SchemaRecordValue(stamp: stamp, payload: payload).bytes)
     }
@@ -101,8 +114,10 @@ package struct SchemaHistory: Hashable, Sendable {
     /// Deletes the oldest entries beyond the limits.
     package let pruning: [ClusterRecordChange]
 
-    package init(records: [ClusterRecord]) {
-        let found = records.compactMap { record in SchemaHistoryEntry.decode(record).map { (entry: $0, bytes: record.value.count) } }
+    package init(records: [ClusterRecord]) { self.init(records: records, entries: records.map(SchemaHistoryEntry.decode)) }
+
+    init(records: [ClusterRecord], entries decoded: [SchemaHistoryEntry?]) {
+        let found = zip(records, decoded).compactMap { record, entry in entry.map { (entry: $0, bytes: record.value.count) } }
             .sorted { $0.entry.stamp < $1.entry.stamp }
         entries = found.map(\.entry)
         var bytes = 0

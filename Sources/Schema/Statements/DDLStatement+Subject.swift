@@ -1,3 +1,5 @@
+import PatinaCore
+
 /// The object that a statement names, for checks that precede it.
 extension DDLStatement {
     /// Nil if the statement names only an index.
@@ -16,6 +18,13 @@ extension DDLStatement {
         case .dropIndex(let name, _), .renameIndex(let name, _, _), .annotateIndex(let name, _, _): name
         case .createTable, .dropTable, .alterTable, .createIndex: nil
         }
+    }
+
+    package var addsConversionColumn: Bool {
+        guard case .alterTable(_, _, let alterations) = command, case .addColumn(let written, _, _)? = alterations.last else {
+            return false
+        }
+        return written.column.name === ReservedNames.conversionColumn
     }
 
     package var createsTable: Bool { if case .createTable = command { true } else { false } }

@@ -48,6 +48,8 @@ final class CaptureContext {
     @exclusivity(unchecked) private var lastTable: (name: [CChar], index: Int)?
 
     private let largestTransaction: Int
+    /// A type change writes each row twice. Its writes to `ReservedNames.conversionColumn` stop counting once they are complete.
+    @exclusivity(unchecked) private var staging: (start: Int?, events: Int) = (nil, 0)
     /// The most rows that a foreign key's action may collect before it changes them.
     var largestCascade: Int { min(largestTransaction, QueryMemory.largestChange / 128) }
 
@@ -63,8 +65,13 @@ final class CaptureContext {
         exactValues.forget()
         if excess != nil { excess = nil }
         isFlushed = false
+        staging = (nil, 0)
         watcher?.transactionBegins()
     }
+
+    func beginStaging() { staging.start = buffer.events.count }
+
+    func endStaging() { if let start = staging.start { staging = (nil, staging.events + buffer.events.count - start) } }
 
     func schemaChanged(_ catalog: Catalog) {
         self.catalog = catalog
@@ -82,7 +89,9 @@ final class CaptureContext {
         if let recorder { recorder.rowChanges(operation, name, values) }
         guard isCapturing, phase == .user, let catalog, let index = tableIndex(name, catalog) else { return }
         let table = catalog.tables[index]
-        guard buffer.events.count < largestTransaction else { return stop(at: table) }
+        guard buffer.events.count < largestTransaction || buffer.events.count - staging.events < largestTransaction else {
+            return stop(at: table)
+        }
         let limit = min(QueryMemory.largestChange, CaptureBuffer.sizeLimit)
         guard buffer.size < limit else {
             return stop(
@@ -108,12 +117,12 @@ final class CaptureContext {
     private func stop(at table: Table) {
         let key = table.keyColumns.map { quoted($0.name) }.joined(separator: ", ")
         let tuple = table.keyColumns.count == 1 ? key : "(\(key))"
-        stop(
-            .tooLarge(
-                message:
-                    "the transaction changes more than \(largestTransaction) rows (perf.largest_transaction): split it into "
-                    + "smaller transactions, by key range or by repeating it with … WHERE \(tuple) IN (SELECT \(key) FROM "
-                    + "\(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"))
+        let remedy =
+            table.columnNumbers[ReservedNames.conversionColumn] != nil
+            ? "a type change cannot be split, so raise that limit, or add a column of the new type and fill it in smaller transactions"
+            : "split it into smaller transactions, by key range or by repeating it with … WHERE \(tuple) IN (SELECT \(key) FROM "
+                + "\(quoted(table.name)) WHERE … LIMIT \(max(1, largestTransaction / 10))) until no row is left"
+        stop(.tooLarge(message: "the transaction changes more than \(largestTransaction) rows (perf.largest_transaction): \(remedy)"))
     }
 
     private func stop(_ error: StoreError) {

@@ -185,17 +185,18 @@ final class WriteTally {
         clear()
         catalogs += 1
         if areReplaced { activity.advanceEpoch() }
-        let (descriptions, number) = (catalog.tables.map(\.description), catalogs)
+        let number = catalogs
         activity.entries.withLock { entries in
-            let known = BytewiseDictionary(entries.map { ($0.name, $0) })
-            entries = descriptions.map { description in
-                guard let previous = known[description.name] else {
-                    return TableActivity.Entry(description: description, life: number, shape: number)
+            let known = entries
+            let places = BytewiseDictionary(known.indices.map { (known[$0].name, $0) })
+            entries = catalog.tables.map { table in
+                guard let place = places[table.name] else {
+                    return TableActivity.Entry(description: table.description, life: number, shape: number)
                 }
-                let isSame = !areReplaced && previous.description.id == description.id
+                let isSame = !areReplaced && known[place].description.id == table.id
                 return TableActivity.Entry(
-                    description: description, sums: previous.sums, lastWriter: previous.lastWriter, lastWritten: previous.lastWritten,
-                    life: isSame ? previous.life : number, shape: number)
+                    description: table.description, sums: known[place].sums, lastWriter: known[place].lastWriter,
+                    lastWritten: known[place].lastWritten, life: isSame ? known[place].life : number, shape: number)
             }
         }
     }

@@ -96,8 +96,8 @@ final class Catalog {
 
     func keying(ofID id: Int64) -> Keying? { keyings[id] }
 
-    /// - Parameter unchanged: by id, the descriptions that are known to be still valid.
-    static func load(from connection: Connection, unchanged: [Int64: TableDescription] = [:]) throws(StoreError) -> Catalog {
+    /// - Parameter unchanged: by id, the tables of this connection's last catalog that are known to be as they were.
+    static func load(from connection: Connection, unchanged: [Int64: Table] = [:]) throws(StoreError) -> Catalog {
         let version = try connection.integer("PRAGMA schema_version")
         let statement = try connection.prepareUncached("SELECT id, name, keying FROM __patina_tables ORDER BY name, id")
         var known: [(id: Int64, name: String)] = []
@@ -118,8 +118,8 @@ final class Catalog {
         )
         let declarations = try DeclarationTable.read(connection) { unchanged[$0] == nil }
         for (id, name) in known {
-            if let description = unchanged[id] {
-                tables.append(Table(description, mayHaveTombstones: try hasTombstones(name, connection), connection: connection))
+            if let table = unchanged[id] {
+                tables.append(Table(table.description, mayHaveTombstones: table.mayHaveTombstones, connection: connection))
                 continue
             }
             // A table that another program dropped keeps its clock records, and counts as not yet created.

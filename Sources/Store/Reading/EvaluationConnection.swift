@@ -13,6 +13,8 @@ package final class EvaluationConnection {
     private let limit = WorkLimit()
     private let sortsOnDisk: Bool
     private var visibleSchemas: VisibleSchemas
+    /// The last result of `tables`, by the CREATE TABLE statements, from which alone it follows.
+    private var tablesByText: BytewiseDictionary<QueryTable> = [:]
     /// The number of SQLite VM steps between two checks of the limit. It is small, because one step may copy a large value.
     private static let workStep: Int32 = 250
 
@@ -89,17 +91,30 @@ package final class EvaluationConnection {
         let names = try connection.prepareUncached("SELECT name FROM __patina_tables WHERE name IS NOT NULL ORDER BY name")
         var known: [String] = []
         while try names.step() { known.append(names.text(0)) }
-        let listing = try SchemaListing(connection)
+        let all = try connection.prepareUncached(
+            "SELECT lower(name), sql FROM sqlite_schema WHERE type = 'table' UNION ALL SELECT lower(name), NULL FROM pragma_module_list")
+        var (uncapturedTables, texts) = (BytewiseSet(), BytewiseDictionary<String>())
+        while try all.step() {
+            uncapturedTables.insert(all.text(0))
+            if !all.isNull(1) { texts[all.text(0)] = all.text(1) }
+        }
+        let wanted = (known + ["__patina_members"]).filter { !Table.isInternal($0) }
+            .compactMap { name in texts[folded(name)].map { (name: name, known: tablesByText[$0], text: $0) } }
+        let changed = wanted.filter { $0.known == nil }
+        let listing = changed.isEmpty ? nil : try SchemaListing(connection, only: changed.count > 1 ? nil : changed[0].name)
         var subscribed: [QueryTable] = []
-        for name in known + ["__patina_members"] where !Table.isInternal(name) {
-            guard let shape = try listing.shape(of: name) else { continue }
-            subscribed.append(table(shape))
+        tablesByText = [:]
+        for (name, known, text) in wanted {
+            if let known {
+                subscribed.append(known)
+                tablesByText[text] = known
+            } else if let shape = try listing?.shape(of: name) {
+                subscribed.append(table(shape))
+                // Outside a snapshot, the table may have changed since its text was read.
+                if connection.isInTransaction { tablesByText[text] = subscribed.last }
+            }
         }
         subscribed.append(Self.services)
-        let others = try connection.prepareUncached(
-            "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' UNION SELECT lower(name) FROM pragma_module_list")
-        var uncapturedTables: BytewiseSet = []
-        while try others.step() { uncapturedTables.insert(others.text(0)) }
         for name in subscribed.map({ folded($0.name) }) + QueryAuthorizer.tableFunctions.sorted() { uncapturedTables.remove(name) }
         authorizer.uncapturedTables = uncapturedTables
         return subscribed

@@ -61,7 +61,7 @@ struct ColumnRestorer {
     /// Restores the next values inside the open, capturing transaction. A cell that was written since the revert is kept.
     ///
     /// - Parameter unseen: loses the values that an archived one beats.
-    /// - Returns: the number of values that were left out because their rows were inserted again since the drop.
+    /// - Returns: the number of values that were left out, mostly because their rows no longer exist under the same key.
     @discardableResult
     func step(_ job: Job, unseen: inout UnseenValues) throws(StoreError) -> Int {
         var (next, skipped): ([Value]?, Int) = (nil, 0)
@@ -85,7 +85,7 @@ struct ColumnRestorer {
                 }
                 rows.append((row.key, row.value))
             }
-            _ = try write(rows, to: job.target, of: table)
+            skipped += try write(rows, to: job.target, of: table).count
             next = portion.next
         }
         if let next {

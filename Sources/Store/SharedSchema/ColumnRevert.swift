@@ -67,8 +67,8 @@ struct ColumnRevert {
         let name = replica.catalog.table(onWire: column.table)?.name ?? column.table
         var (skipped, unseen) = (0, try restorer.unseenValues(first))
         while hasRoom, let job = try job() { skipped += try restorer.step(job, unseen: &unseen.values) }
-        let notices =
-            skipped == 0 ? [] : ["\(skipped) archived values of table \(name) were left out, because their rows were inserted again"]
+        let reason = "their rows were deleted, inserted again or given another key since the drop, or a constraint rejects them"
+        let notices = skipped == 0 ? [] : ["\(skipped) archived values of table \(name) were left out, because \(reason)"]
         guard try job() == nil else {
             // The column would be writable before it has its values, and an old value could then win over a new one.
             guard acceptsGaps else {

@@ -33,6 +33,8 @@ struct DDLRunner {
         }
         try checkRights(for: ddl)
         try checkAllowed()
+        context.endStaging()
+        defer { if ddl.addsConversionColumn { context.beginStaging() } }
         return try undoingOnFailure { () throws(StoreError) in
             var notices = try replica.declarations().isShared ? [] : try seed()
             if let name = try tableOfIndex(ddl.indexName) ?? ddl.tableName {
@@ -64,12 +66,13 @@ struct DDLRunner {
         try change { declarations throws(DDLError) in try declarations.seed(DeclaredSchema(tables: tables), editContext) }.notices
     }
 
-    /// - Parameter acceptsGaps: restores a column although this node may lack some of its values.
+    /// - Parameter acceptsGaps: restores a column although this node may lack some of its values, and a definition without its rows.
     func revert(_ id: String, by token: String?, acceptsGaps: Bool) throws(StoreError) -> [String] {
         try checkAllowed()
         guard let entry = try SchemaDescriber(replica: replica).history().entry(id: id) else {
             throw StoreError(StoreErrorDetail(.unknownChange), "the history has no change \(id): see `patina schema history`")
         }
+        if !acceptsGaps { try RewrittenRows(replica: replica).checkRevert(of: entry) }
         let edit = try change { declarations throws(DDLError) in try declarations.revert(entry, editContext(by: token)) }
         return edit.notices + (try ColumnRevert(replica, self, of: entry, acceptsGaps: acceptsGaps).restore(edit.restoredColumns))
     }
@@ -253,7 +256,7 @@ struct DDLRunner {
     private func tableOfIndex(_ index: String?) throws(StoreError) -> String? {
         guard let index else { return nil }
         if let table = try replica.declarations().table(ofIndex: index) { return table.name }
-        return try SchemaTextEditor(connection).object(named: folded(index))?.table
+        return try SchemaTextEditor(connection, names: [index]).object(named: folded(index))?.table
     }
 
     /// It runs before the statement, whose errors would reveal tables that the token may not see.

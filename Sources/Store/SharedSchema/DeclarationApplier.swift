@@ -18,7 +18,7 @@ struct DeclarationApplier {
     func apply(_ ids: [String], discarding discarded: [String] = []) throws(StoreError) -> [String] {
         try prepare()
         let planner = try TablePlanner(replica, goal, tables: ids.count)
-        var plans = try planner.plans(for: ids, try SchemaTextEditor(connection)).filter { !discarded.containsBytewise($0.id) }
+        var plans = try planner.plans(for: ids).filter { !discarded.containsBytewise($0.id) }
         plans += discarded.map { TablePlanner.Plan(id: $0, table: catalog.table(onWire: $0)) }
         let changes = plans.filter(\.isChange)
         let removed = plans.flatMap { goal.removedNames(of: $0.id) }.filter { !catalog.removed.contains($0) }
@@ -60,7 +60,7 @@ struct DeclarationApplier {
             }
         }
         try connection.guardingLater { () throws(StoreError) in
-            if !edits.isEmpty { try SchemaTextEditor(connection).apply(edits) }
+            try SchemaTextEditor.apply(edits, connection)
             for plan in changes { try complete(plan) }
         }
         for name in removed { try SchemaBookkeeping.noteRemoved(connection, name) }

@@ -57,7 +57,7 @@ struct IDFinalizer {
             edits.append(SchemaTextEditor.Edit(shape: shape, from: stored, to: new))
         }
         try ExactValues.unwatch(connection)
-        try SchemaTextEditor(connection).apply(edits)
+        try SchemaTextEditor.apply(edits, connection)
         try replica.reloadCatalog(changed: changed)
         // The name of a spelling index contains the id of its column.
         if hasSpellingIndexes { try SpellingIndexRepair(replica).run() }

@@ -13,11 +13,15 @@ struct SchemaDescriber {
             return (known.schema, known.hash)
         }
         let rows = try replica.connection.prepareUncached(
-            "SELECT name, tbl_name, sql FROM sqlite_schema WHERE type IN ('table', 'index') AND sql IS NOT NULL ORDER BY type DESC, name")
+            """
+            SELECT name, tbl_name, sql FROM sqlite_schema
+            WHERE type IN ('table', 'index') AND instr(tbl_name, '\(Table.reservedInfix)') = 0 AND sql IS NOT NULL ORDER BY type DESC, name
+            """)
         var texts: [String] = []
         while try rows.step() {
+            guard catalog.table(named: rows.text(1))?.declaration == nil else { continue }
             let isInternal = [rows.text(0), rows.text(1)].contains { ReservedNames.reservedPart(of: $0) != nil || $0.hasPrefix("sqlite_") }
-            if !isInternal, catalog.table(named: rows.text(1))?.declaration == nil { texts.append(rows.text(2)) }
+            if !isInternal { texts.append(rows.text(2)) }
         }
         var tables = catalog.tables.compactMap(\.declaration).filter { !$0.isHidden }
         let ids = BytewiseSet(catalog.tables.compactMap(\.declaration?.id))
@@ -64,7 +68,7 @@ struct SchemaDescriber {
         catalog.tables.filter { !Table.isInternal($0.name) && replica.options.builtIn.entry(named: $0.name) == nil }
     }
 
-    func history() throws(StoreError) -> SchemaHistory { SchemaHistory(records: try replica.records(of: .schemaHistory)) }
+    func history() throws(StoreError) -> SchemaHistory { replica.shared.decoded.history(of: try replica.records(of: .schemaHistory)) }
 
     func status() throws(StoreError) -> SharedSchemaStatus {
         var status = SharedSchemaStatus()

@@ -31,10 +31,21 @@ struct SchemaTextEditor {
 
     private static let isGuard = "(type = 'trigger' AND instr(name, '\(Table.guardInfix)') > 0)"
 
-    init(_ connection: Connection) throws(StoreError) {
+    /// The tables that list other tables by name.
+    private static let (lists, statistics) = (["sqlite_sequence", "__patina_cleanup"], "sqlite_stat1")
+
+    /// Looks up the tables, indexes and views with these names; all of them if nil.
+    init(_ connection: Connection, names: [String]?) throws(StoreError) {
+        try self.init(connection, where: "type <> 'trigger'" + (names.map { " AND " + Self.condition("name", in: $0) } ?? ""))
+    }
+
+    private static func condition(_ column: String, in names: [String]) -> String {
+        "\(column) COLLATE NOCASE IN (\(names.map { quotedText($0) }.joined(separator: ", ")))"
+    }
+
+    private init(_ connection: Connection, where condition: String) throws(StoreError) {
         self.connection = connection
-        let rows = try connection.prepareUncached(
-            "SELECT rowid, type, name, tbl_name, sql IS NULL FROM sqlite_schema WHERE NOT \(Self.isGuard)")
+        let rows = try connection.prepareUncached("SELECT rowid, type, name, tbl_name, sql IS NULL FROM sqlite_schema WHERE \(condition)")
         while try rows.step() {
             let object = Object(
                 rowid: rows.integer(0), type: rows.text(1), name: rows.text(2), table: rows.text(3), isAutomatic: rows.integer(4) != 0)
@@ -48,8 +59,13 @@ struct SchemaTextEditor {
 
     /// Applies the edits inside the open transaction. It drops the indexes that the new declarations lack, and creates none. A renamed
     /// table's guards are created with `Connection.makeGuards`.
-    func apply(_ edits: [Edit]) throws(StoreError) {
+    static func apply(_ edits: [Edit], _ connection: Connection) throws(StoreError) {
         guard !edits.isEmpty else { return }
+        let tables = edits.flatMap { parts(of: $0.shape.name) } + lists + [statistics]
+        try Self(connection, where: "\(condition("tbl_name", in: tables)) AND NOT \(isGuard)").apply(edits)
+    }
+
+    private func apply(_ edits: [Edit]) throws(StoreError) {
         for edit in edits {
             try checkForeignObjects(edit)
             for index in edit.from.physicalIndexes where edit.to.physicalIndex(like: index) == nil {
@@ -74,14 +90,14 @@ struct SchemaTextEditor {
                 try update.run()
             }
             guard !renamed.isEmpty else { return }
-            let tables = renamed.flatMap { Self.parts(of: $0.shape.name) }.map { quotedText($0) }.joined(separator: ", ")
-            try connection.execute("DELETE FROM sqlite_schema WHERE \(Self.isGuard) AND tbl_name COLLATE NOCASE IN (\(tables))")
+            let tables = renamed.flatMap { Self.parts(of: $0.shape.name) }
+            try connection.execute("DELETE FROM sqlite_schema WHERE \(Self.isGuard) AND \(Self.condition("tbl_name", in: tables))")
         }
         try checkSchemaLoads()
         for name in obsolete { try connection.execute("DROP INDEX \(quoted(name))") }
         for edit in renamed { for table in Self.parts(of: edit.to.physicalName) { try connection.makeGuards(table) } }
-        for list in ["sqlite_sequence", "__patina_cleanup"] where byName[list] != nil { try rename(renamed, in: list) }
-        for edit in renamed where byName["sqlite_stat1"] != nil {
+        for list in Self.lists where byName[list] != nil { try rename(renamed, in: list) }
+        for edit in renamed where byName[Self.statistics] != nil {
             try connection.execute("DELETE FROM sqlite_stat1 WHERE tbl = \(quotedText(edit.shape.name))")
         }
     }

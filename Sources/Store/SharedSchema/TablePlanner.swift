@@ -36,13 +36,15 @@ final class TablePlanner {
     deinit { scratch?.close() }
 
     /// Plans these tables, and those that hold a name which one of them needs.
-    func plans(for ids: [String], _ objects: SchemaTextEditor) throws(StoreError) -> [Plan] {
+    func plans(for ids: [String]) throws(StoreError) -> [Plan] {
+        let all = listing == nil ? nil : try SchemaTextEditor(connection, names: nil)
         var (queue, seen, plans) = (ids[...], BytewiseSet(ids), [Plan]())
         var wanted = BytewiseSet()
         while let id = queue.popFirst() {
             let plan = try plan(id)
             plans.append(plan)
             guard let declared = goal.table(id) else { continue }
+            let objects = if let all { all } else { try SchemaTextEditor(connection, names: declared.occupiedNames) }
             for name in declared.occupiedNames {
                 wanted.insert(name)
                 guard let object = objects.object(named: name) else { continue }
@@ -54,12 +56,12 @@ final class TablePlanner {
                 if seen.insert(folded(holder.wireID)).inserted { queue.append(folded(holder.wireID)) }
             }
         }
-        for place in plans.indices where goal.table(plans[place].id) == nil { try giveWay(&plans[place], to: &wanted, objects) }
+        for place in plans.indices where goal.table(plans[place].id) == nil { try giveWay(&plans[place], to: &wanted) }
         return plans
     }
 
     /// Frees the wanted names that an undeclared table holds. The table is renamed, or removed if it was never written.
-    private func giveWay(_ plan: inout Plan, to wanted: inout BytewiseSet, _ objects: SchemaTextEditor) throws(StoreError) {
+    private func giveWay(_ plan: inout Plan, to wanted: inout BytewiseSet) throws(StoreError) {
         guard var next = plan.next, let table = plan.table else { return }
         next.indexes.removeAll { wanted.contains(folded($0.name)) }
         if wanted.contains(folded(next.physicalName)) {
@@ -70,7 +72,7 @@ final class TablePlanner {
             let name = next.name
             repeat {
                 next.name = TableTransition.freeName(name, suffix: "_undeclared", &wanted)
-            } while objects.object(named: folded(next.name)) != nil
+            } while try SchemaTextEditor(connection, names: [next.name]).object(named: folded(next.name)) != nil
         }
         (plan.next, plan.target) = (next, next)
     }

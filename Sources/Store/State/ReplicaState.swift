@@ -80,8 +80,8 @@ final class ReplicaState {
 
     /// - Parameter changed: the ids of the only tables that were changed, if the caller knows them.
     func reloadCatalog(changed: Set<Int64>? = nil) throws(StoreError) {
-        var unchanged: [Int64: TableDescription] = [:]
-        if let changed { for table in catalog.tables where !changed.contains(table.id) { unchanged[table.id] = table.description } }
+        var unchanged: [Int64: Table] = [:]
+        if let changed { for table in catalog.tables where !changed.contains(table.id) { unchanged[table.id] = table } }
         let previous = catalog
         catalog.dropStatements()
         connection.dropStatements()
@@ -135,7 +135,8 @@ final class ReplicaState {
         if catalog.isShared {
             // Without recursion, the triggers of a rebuild would miss the rows that REPLACE deletes. It must not outlast them, because
             // another program's trigger that updates its own table would never end.
-            let recurses = try connection.integer(logsChanges) != 0 || catalog.tables.contains(where: ExactValues.needsTriggers)
+            let isRebuilding = others == 0 ? false : try connection.integer(logsChanges) != 0
+            let recurses = isRebuilding || catalog.tables.contains(where: ExactValues.needsTriggers)
             if try recurses != (connection.integer("PRAGMA recursive_triggers") != 0) {
                 try connection.execute("PRAGMA recursive_triggers = \(recurses ? "ON" : "OFF")")
             }

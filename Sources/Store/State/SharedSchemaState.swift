@@ -10,6 +10,7 @@ final class SharedSchemaState {
     var purgeHorizon = Int64.max
     /// The resolved records; nil when they must be read again.
     var declarations: SchemaDeclarations? { didSet { (discards, unseen) = (nil, nil) } }
+    var decoded = SchemaRecordCache()
     /// Each is nil when it must be read again.
     var discards: Discards?
     var unseen: UnseenGroups?
@@ -103,7 +104,7 @@ extension ReplicaState {
     /// The resolved declarations, including those of the open transaction.
     func declarations() throws(StoreError) -> SchemaDeclarations {
         if let known = shared.declarations { return known }
-        let resolved = SchemaDeclarations(records: try records(of: .schema))
+        let resolved = shared.decoded.declarations(of: try records(of: .schema))
         shared.declarations = resolved
         return resolved
     }

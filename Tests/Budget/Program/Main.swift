@@ -5,7 +5,8 @@ import Glibc
 /// Callgrind counts from outside, and only while the work itself is done. `scripts/budget/run.py` does that, and compares.
 @main
 enum Main {
-    static let workloads = StoreWorkloads.all + SimulationWorkloads.all + HTTPWorkloads.all + PostgresWorkloads.all + Sizes.all
+    static let workloads =
+        StoreWorkloads.all + SchemaWorkloads.all + SimulationWorkloads.all + HTTPWorkloads.all + PostgresWorkloads.all + Sizes.all
 
     static func main() throws {
         var arguments = Array(CommandLine.arguments.dropFirst())

@@ -36,12 +36,16 @@ enum StoreWorkloads {
         (0..<rows).map { Statement("UPDATE t SET b = ?1 WHERE id = ?2", .positional([.text("another text, \($0)"), key($0)])) }
     }
 
-    private static func open(_ name: String, identity: UInt64) throws -> Store {
+    static func options(identity: UInt64) -> StoreOptions {
         var options = StoreOptions()
         options.identity = ActorID(high: identity << 56 | 0x4000, low: 0x8000_0000_0000_0000)
         // Nothing depends on when it runs.
         options.wallClock = { 1_800_000_000_000_000_000 }
-        let store = try Store(.memory(name: "budget-\(name)"), options: options)
+        return options
+    }
+
+    private static func open(_ name: String, identity: UInt64) throws -> Store {
+        let store = try Store(.memory(name: "budget-\(name)"), options: options(identity: identity))
         let schema = "CREATE TABLE t (id TEXT NOT NULL PRIMARY KEY, a INTEGER, b TEXT, c INTEGER, d TEXT);"
         _ = try store.applySchema([SchemaFile(path: "schema.sql", text: schema)])
         return store
@@ -81,7 +85,7 @@ enum StoreWorkloads {
         }
     }
 
-    private static func apply(_ chunks: [Chunk], to store: Store) throws {
+    static func apply(_ chunks: [Chunk], to store: Store) throws {
         guard case .applied(_, let refused) = store.perform(.apply(chunks: chunks, empties: [])), refused.isEmpty else {
             fatalError("a version was refused")
         }

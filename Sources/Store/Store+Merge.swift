@@ -32,7 +32,7 @@ extension Store {
 
     /// Remembers the rows of the withheld and refused chunks, because updates of them have to wait.
     private func notePendingRows(of group: VersionGroup) {
-        for chunk in group.chunks where !ledger.isComplete(chunk.id.actor, chunk.id.version) {
+        for chunk in group.chunks where !ledger.contains(chunk.id) {
             backlog.waitingUpdates?.pending.note(chunk, replica)
         }
     }

@@ -71,6 +71,8 @@ struct PendingRows {
     /// - Parameter keepsUnstored: withheld and refused versions can still arrive.
     mutating func prune(keepsUnstored: Bool, _ replica: ReplicaState) {
         guard !writers.isEmpty else { return }
+        // A version that is given up may have taken the place of a deferred one.
+        if !keepsUnstored, writers.values.contains(where: { !$0.isStored }) { invalidate() }
         writers = writers.filter { (keepsUnstored || $0.value.isStored) && isPending($0.value, replica) }
         if isIncomplete, !keepsUnstored, writers.count < WaitingUpdates.limit {
             isIncomplete = false

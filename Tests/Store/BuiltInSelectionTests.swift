@@ -23,4 +23,20 @@ import Testing
         #expect(chunks.map { BuiltInTableNames.areAll(in: $0.body) } == [false, true, true] && chunks[0].body.isEmpty)
         #expect(chunks[2].ties == .reduced && empties.map(\.versions) == [versions[2]...versions[2]])
     }
+
+    @Test("built-in tables: a reduced version is named if a transaction on other tables has overwritten it, directly or not")
+    func dependencies() throws {
+        let writer = try StoreHarness("built-in-dependencies").store(1, schema: Self.schema)
+        let versions = try [
+            ["INSERT INTO consul_kv VALUES ('a', 1, 0)"], ["INSERT INTO consul_kv VALUES ('b', 1, 0)"],
+            ["INSERT INTO consul_kv VALUES ('c', 1, 0)"], ["UPDATE consul_kv SET value = 2 WHERE key IN ('a', 'b')"],
+            ["UPDATE consul_kv SET value = 2 WHERE key = 'c'"],
+            ["UPDATE consul_kv SET value = 3 WHERE key = 'b'", "INSERT INTO log VALUES (1, 1)"],
+        ].map { try #require(try writer.transact($0.map { Statement($0) }).version) }
+        var request = ReadRequest(wants: [.versions(writer.actor, 1...versions[5])], byteLimit: .max)
+        request.selectsBuiltIns = true
+        guard case .read(let chunks, _, []) = writer.perform(.read(request)) else { throw StoreError.closed }
+        #expect(chunks.filter { $0.body.isEmpty && $0.ties == .reduced }.map(\.id.version) == [versions[3], versions[1], versions[0]])
+        #expect(chunks.filter { $0.id.version == versions[2] }.map(\.ties) == [.reduced])
+    }
 }

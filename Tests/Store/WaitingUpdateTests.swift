@@ -75,6 +75,19 @@ import Testing
         #expect(try reader.text(Self.view) == ["b:80"] && reader.waitingUpdates == 0)
     }
 
+    @Test("waiting updates: they wait for an insert in any chunk of a deferred version")
+    func largeDeferredVersions() throws {
+        let (writer, reader) = try stores("chunks", writer: Self.narrow + "CREATE TABLE x (id INTEGER PRIMARY KEY);")
+        for first in [1, 1_001] {
+            let rows = "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 300)"
+            reader.take(
+                try writer.run("\(rows) INSERT INTO svc SELECT \(first) + i, 'a', 80 FROM n", "INSERT INTO x VALUES (\(first))").chunks)
+            reader.take(try writer.run("UPDATE svc SET addr = 'b' WHERE id = \(first)").chunks)
+            try review(reader, .nothing, times: 10)
+        }
+        #expect(try reader.text(Self.view) == [] && reader.waitingUpdates == 2)
+    }
+
     @Test("waiting updates: an insert under an older schema does not wait")
     func olderWriter() throws {
         let (writer, reader) = try stores("older", reader: Self.wide)

@@ -97,6 +97,23 @@ def test_update_during_rollout(workspace: Workspace) -> None:
         check_equal(agent.client().query("SELECT port, seen FROM svc ORDER BY id"), [[80, 5], [8080, 5]], f"the rows of {agent.name}")
 
 
+def test_successor_during_rollout(workspace: Workspace) -> None:
+    """A rebuilt host's services are served under its old name although its schema files lack a table."""
+    first = Finder(workspace, "one", schema=ALL).start().find()
+    second = Finder(workspace, "two", [first], schema=COMMON).start().find()
+    workspace.wait_for_members([first, second])
+    write(first, "INSERT INTO x VALUES (1)")
+    second.terminate(30)
+    for path in second.directory.glob("*patina.db*"):
+        if path.is_file():
+            path.unlink()
+    second.start().find()
+    put(second, "agent/service/register", {"Name": "own", "Port": 81})
+    query = "SELECT name FROM __patina_services WHERE healthy"
+    wait_until(lambda: first.client().query(query) == [["own"]], 30, "the peer serves the successor's instance")
+    check_equal(second.client().request("GET", "/v1/ready").status, 503, "its readiness")
+
+
 def test_catalog_beside_mixed_transaction(workspace: Workspace) -> None:
     """A host has missed a transaction on the catalog and on a paused table. It gets the catalog's other changes all the same."""
     first = Finder(workspace, "one", schema=COMMON).start().find()
@@ -106,14 +123,15 @@ def test_catalog_beside_mixed_transaction(workspace: Workspace) -> None:
     second.terminate(30)
     put(first, "agent/service/register", {"Name": "web", "Port": 81, "Check": {"CheckID": "n", "TTL": "10m"}})
     put(first, "agent/check/pass/n")
-    write(first, "INSERT INTO consul_kv (key, value) VALUES ('deploy', '1')", "INSERT INTO accounts VALUES (1, 1)")
+    put(first, "agent/service/register", {"Name": "sick", "Port": 82, "Check": {"CheckID": "s", "TTL": "10m"}})
+    write(first, "UPDATE consul_checks SET output = 'noted' WHERE id = 's'", "INSERT INTO accounts VALUES (1, 1)")
     # Without a restart, the first host would repeat its broadcasts.
     first.terminate(30)
     first.start()
     second.start()
     query = "SELECT s.port, c.status FROM consul_services AS s JOIN consul_checks AS c ON c.service_id = s.id"
     wait_until(lambda: second.client().query(query) == [[81, "passing"]], 30, "the service has arrived")
-    check_equal(second.client().query("SELECT key FROM consul_kv"), [], "the keys during the pause")
+    check_equal(second.client().query("SELECT name FROM consul_services"), [["web"]], "the services, which are whole or absent")
 
 
 def test_catalog_during_rollout(workspace: Workspace) -> None:

@@ -79,6 +79,17 @@ import Testing
         #expect(harness.together.map { $0.chunks.map(\.id.version) } == [[8]])
     }
 
+    @Test("built-in tables: only the reduced versions that the server names wait for such a transaction")
+    func dependent() throws {
+        let (harness, _) = try delayed(peers: [.builtInsFirst, .builtInDependencies])
+        let id = try #require(harness.opened.first?.id)
+        harness.receive(id, .state(Self.state(upTo: 5_000)), isFirst: true)
+        harness.receive(
+            id, .chunk(Self.chunk(9, .none, body: [])), .chunk(Self.chunk(8, .shared)), .chunk(Self.chunk(7, .reduced)),
+            .chunk(Self.chunk(7, .reduced, body: [])), .chunk(Self.chunk(6, .reduced)), .end(remaining: []))
+        #expect(harness.together.map { $0.chunks.map(\.id.version) } == [[8, 6]])
+    }
+
     @Test("built-in tables: a chunk that was not requested ends the session, and nothing of it is stored")
     func unrequested() throws {
         let (harness, _) = try delayed()

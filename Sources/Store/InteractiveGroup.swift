@@ -56,9 +56,7 @@ package final class InteractiveGroup {
         guard store.replica.shared.isActive else { return }
         try MigrationLease(replica: store.replica).begin(terms, mayRestart: false)
         store.replica.shared.client?.earlierReads = earlierReads
-        if terms != .none, let (tables, commit) = earlierReads, store.replica.tally?.activity.hasChanged(tables, since: commit) == true {
-            throw .migrationMissedWrites
-        }
+        if terms != .none { try MigrationLease(replica: store.replica).checkEarlierReads() }
     }
 
     /// Whether the next statements may fail with `needsLease` or `heldByMigration`, because their client can start its transaction again.

@@ -92,6 +92,8 @@ struct SharedSchemaDriver {
     func willFinish() throws(StoreError) {
         guard replica.shared.client?.isMigration == true, !replica.shared.hasTransaction, !context.buffer.events.isEmpty else { return }
         try DDLRunner(replica).write([])
+        // Creating that table changes the schema.
+        if try connection.hasTable(UnseenWrites.table) { replica.shared.transaction?.hasUnrecordedRows = false }
     }
 
     /// Ends a transaction with DDL. Its records come first in its version. Release 0.5.0 needs them in a version of their own.
@@ -101,7 +103,7 @@ struct SharedSchemaDriver {
         let end = try MigrationCommit(replica).prepare()
         // The commit then ends the `SchemaTransaction`.
         replica.hasNewSchema = true
-        context.recorder?.noteIncomplete(tables: end.writtenTables)
+        if replica.shared.transaction?.hasUnrecordedRows != false { context.recorder?.noteIncomplete(tables: end.writtenTables) }
         context.buffer = end.first
         var outcome = try flush()
         if let rows = end.second {

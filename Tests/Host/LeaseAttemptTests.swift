@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test("migration lease: a hold from the commit on lasts until the holder's versions have arrived, or five minutes without progress")
-    func finalHold() {
+    func finalHold() throws {
         let (holder, start) = (Self.actor(5), Instant.zero)
         let request = LeaseMessage.Request(
             tables: ["t"], seen: IntervalSet(), earlier: IntervalSet(1...3), duration: MigrationHold.finalLimit)
@@ -56,13 +56,14 @@ import Testing
         var ledger = VersionLedger()
         var hasArrived = [hold.advance(to: start + .seconds(60), ledger)]
         #expect(hold.isFinal && hold.until == start + MigrationHold.finalLimit)
-        // The holder has restarted, and has written version 5 after its migration.
+        // The holder has skipped version 4.
         hold.release(attempt: 1, version: 5, now: start + .seconds(100))
-        ledger.apply(.completed(holder, versions: 5...5))
+        hasArrived.append(hold.advance(to: start + .seconds(100), ledger))
+        ledger.apply(.buffered(try #require(ChunkID(actor: holder, version: 5, sequences: 0...9, lastSequence: 99))))
         hasArrived.append(hold.advance(to: start + .seconds(200), ledger))
-        hasArrived.append(hold.advance(to: start + .seconds(300), ledger))
+        _ = hold.advance(to: start + .seconds(300), ledger)
         #expect(hold.until == start + .seconds(200) + MigrationHold.finalLimit)
-        ledger.apply(.completed(holder, versions: 4...4))
+        ledger.apply(.completed(holder, versions: 5...5))
         hasArrived.append(hold.advance(to: start + .seconds(301), ledger))
         #expect(hasArrived == [false, false, false, true])
     }

@@ -37,6 +37,7 @@ import Testing
         request.selectsBuiltIns = true
         guard case .read(let chunks, _, []) = writer.perform(.read(request)) else { throw StoreError.closed }
         #expect(chunks.filter { $0.body.isEmpty && $0.ties == .reduced }.map(\.id.version) == [versions[3], versions[1], versions[0]])
+        #expect(chunks.filter(\.body.isEmpty).allSatisfy { $0.timestamp == chunks[0].timestamp })
         #expect(chunks.filter { $0.id.version == versions[2] }.map(\.ties) == [.reduced])
     }
 }

@@ -16,7 +16,7 @@ final class MigrationController: Controller {
     private var nextRequest = Instant.zero
     /// The member that did not hold its writes in time for the last attempt. It is asked alone first, so that the others need not wait.
     private var busyMember: ActorID?
-    /// The last version of this host when its last attempt ended.
+    /// The last version of this host when its last commit, or else its previous process, ended.
     private var lastVersion: UInt64 = 0
     private var hold: MigrationHold?
     /// A request that was overtaken by its release must not start a hold.
@@ -24,8 +24,14 @@ final class MigrationController: Controller {
 
     func handle(_ input: ControllerInput, in context: any ControllerContext) {
         switch input {
+        case .started: lastVersion = context.node.ledger.head(of: context.node.configuration.actor)
         case .migrationClaimed(let claim): begin(claim, since: context.now, in: context)
         case .migrationEnded(let version):
+            // Without the last stage, nothing was committed.
+            guard own?.claim.stage == .commit else {
+                end(awaiting: 0, in: context)
+                break
+            }
             lastVersion = version
             end(awaiting: version, in: context)
         case .notified(.lease(let message)): receive(message, in: context)
@@ -49,8 +55,7 @@ final class MigrationController: Controller {
             if hold?.holder == message.sender { hold?.release(attempt: message.attempt, version: version, now: context.now) }
         case .answer where own == nil:
             // The member still waits for the outcome, which this host may have been unable to tell before it stopped.
-            let head = context.node.ledger.head(of: context.node.configuration.actor)
-            send(.release(version: max(head, lastVersion)), message.attempt, to: message.sender, in: context)
+            send(.release(version: lastVersion), message.attempt, to: message.sender, in: context)
         case .answer, .taken:
             guard own?.number == message.attempt, let place = own?.members.firstIndex(where: { $0.actor == message.sender }) else { return }
             own?.members[place].reply = message.content

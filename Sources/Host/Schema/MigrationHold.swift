@@ -9,6 +9,8 @@ struct MigrationHold {
     static let finalLimit = Duration.seconds(300)
     /// A hold that lasts this long is a health problem.
     static let reportTime = Duration.seconds(10)
+    /// The most migrations of one holder that are awaited together.
+    private static let awaitedLimit = 64
     /// How often a silent holder is asked for the outcome.
     private static let reminderInterval = Duration.seconds(3)
 
@@ -24,18 +26,18 @@ struct MigrationHold {
     var missed: MigrationClaim.Missed?
     /// The holder has ended its attempt. The hold lasts until `awaited` is applied.
     private(set) var isReleased = false
-    /// The holder's versions among which its migrations are.
-    private var awaited: ClosedRange<UInt64>?
+    /// The versions of the holder's migrations.
+    private var awaited: [UInt64]
     /// The tables of the holder's previous migration, which stay held until that is applied.
     private let carried: [String]
     private var nextReminder: Instant
     /// How many versions and cells of `awaited` were missing at the last look.
-    private var missing = (versions: UInt64.max, cells: UInt64.max)
+    private var missing = (versions: Int.max, cells: UInt64.max)
 
     init(_ request: LeaseMessage.Request, of message: LeaseMessage, after previous: MigrationHold?, now: Instant) {
         (holder, attempt, since, isFinal) = (message.sender, message.attempt, now, request.duration > Self.limit)
         carried = previous.map { $0.isReleased || $0.isFinal ? $0.tables : $0.carried } ?? []
-        (tables, awaited) = (BytewiseSet(request.tables + carried).sorted(), previous?.awaited)
+        (tables, awaited) = (BytewiseSet(request.tables + carried).sorted(), previous?.awaited.suffix(Self.awaitedLimit) ?? [])
         (until, nextReminder) = (now + min(request.duration, Self.finalLimit), now + Self.reminderInterval)
         earlier.insert(request.earlier, of: holder)
     }
@@ -48,10 +50,7 @@ struct MigrationHold {
     mutating func release(attempt ended: UInt64, version: UInt64, now: Instant) {
         guard attempt <= ended, !isReleased else { return }
         (isReleased, until) = (true, now + (isFinal ? Self.finalLimit : Self.limit))
-        guard version > 0 else { return }
-        // A holder that has restarted may have written more since the migration.
-        let first = min((earlier[holder]?.max ?? 0) &+ 1, version, awaited?.lowerBound ?? .max)
-        awaited = max(first, 1)...max(version, awaited?.upperBound ?? 0)
+        if version > 0 { awaited.append(version) }
     }
 
     func answer(_ ledger: VersionLedger) -> LeaseMessage.Answer {
@@ -66,10 +65,8 @@ struct MigrationHold {
     /// Returns true once the hold is released and the migration is applied. A part of it that arrives prolongs the hold.
     mutating func advance(to now: Instant, _ ledger: VersionLedger) -> Bool {
         guard isReleased else { return false }
-        guard let awaited else { return true }
-        let entry = ledger[holder] ?? LedgerEntry()
-        var current = (versions: entry.incomplete(in: awaited).count, cells: UInt64.max)
-        for (version, partial) in entry.partials where awaited.contains(version) { current.cells &-= partial.received.count }
+        var current = (versions: awaited.count { !ledger.isComplete(holder, $0) }, cells: UInt64.max)
+        for version in awaited { current.cells &-= ledger[holder]?.partials[version]?.received.count ?? 0 }
         if isFinal, current < missing { until = now + Self.finalLimit }
         missing = current
         return current.versions == 0

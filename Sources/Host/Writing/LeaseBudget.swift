@@ -11,6 +11,11 @@ package struct LeaseBudget {
     /// How long administration and housekeeping wait in total for an idle client, unless `contention` is longer.
     package static let housekeepingWait = Duration.seconds(30)
 
+    /// The same limit as `idleLimit` while other hosts hold their writes. It ends before those fail.
+    private static let migrationIdleLimit = Duration.seconds(30)
+
+    /// The transaction has the migration lease, and there are other hosts.
+    package var holdsOtherHosts = false
     private let contention: Duration
     private let wholeTurn: Duration?
     private var now: Instant
@@ -60,6 +65,9 @@ package struct LeaseBudget {
                     + "raise api.pg.lease_timeout")
         }
         if let wholeTurn, total > wholeTurn { return .exceeded(turn: wholeTurn) }
+        if holdsOtherHosts, now - lastRequest > Self.migrationIdleLimit {
+            return .timedOut("the migration was rolled back, because it was idle for \(Self.migrationIdleLimit) while other hosts waited")
+        }
         return now - lastRequest > Self.idleLimit ? Self.idleError : nil
     }
 }

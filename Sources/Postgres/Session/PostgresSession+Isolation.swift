@@ -78,7 +78,8 @@ extension PostgresSession {
     /// A transaction that is declared to be a migration takes the lease before it reads anything.
     func beginDeclaredMigration() throws {
         guard variables.effective.migration != .none, !transaction.isReadOnly, mayTakeWriter, schema.isShared else { return }
-        try takeWriter()
+        // A tool that finds nothing to do must work while hosts are absent. Its first write meets the refusal again.
+        do { try takeWriter() } catch let error as StoreError where error.detail?.kind == .notPossibleNow { return }
         transaction.migrations = schema.migrations
     }
 

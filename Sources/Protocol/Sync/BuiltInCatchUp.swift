@@ -46,8 +46,8 @@ struct BuiltInSession: Sendable {
     private(set) var content = HeldChunks()
     /// The versions that wrote both built-in and other tables. They are left to the ordinary sessions.
     private(set) var mixed = VersionSets()
-    /// The reduced versions that one of those may have overwritten.
-    private(set) var dependent = VersionSets()
+    /// The chunks without a body: those of the mixed versions, and the reduced ones that say what their versions need of those.
+    private(set) var names: [Chunk] = []
     /// The current round has left out cells, which the versions that the server has gained since may have overwritten.
     private var omitsCells = true
 
@@ -70,8 +70,8 @@ struct BuiltInSession: Sendable {
         }
         omitsCells = omitsCells || chunk.ties == .reduced
         guard chunk.body.isEmpty else { return content.append(chunk, now: now) }
-        let version = IntervalSet(chunk.id.versions)
-        if chunk.ties == .reduced { dependent.insert(version, of: chunk.id.actor) } else { mixed.insert(version, of: chunk.id.actor) }
+        names.append(chunk)
+        if chunk.ties != .reduced { mixed.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
     }
 
     mutating func take(_ empties: [EmptyVersions], now: Instant) {
@@ -92,6 +92,18 @@ struct BuiltInSession: Sendable {
         var rest = offered
         for (actor, versions) in examined { rest.remove(versions, of: actor) }
         return ledger.unapplied(among: rest)
+    }
+
+    /// The reduced versions that may need a mixed one which is not applied.
+    func dependent(_ ledger: VersionLedger) -> VersionSets {
+        var (missing, dependent) = (Set<MixedVersionName>(), VersionSets())
+        for name in names where name.ties != .reduced && !ledger.isComplete(name.id.actor, name.id.version) {
+            missing.formUnion([.any, .written(name.timestamp)] + (name.ties == .shared ? [.anyWithDeletion] : []))
+        }
+        for name in names where name.ties == .reduced && missing.contains(MixedVersionName(name.timestamp)) {
+            dependent.insert(IntervalSet(name.id.versions), of: name.id.actor)
+        }
+        return dependent
     }
 
     /// Whether the session has examined every version that can have overwritten its content.

@@ -79,7 +79,8 @@ extension Sync {
         default: throw MalformedInput("unexpected frame")
         }
         let held = session.content
-        if isOpen, held.bytes > limits.heldBytes / 2 || held.chunks.count + held.empties.count > limits.heldChunks / 2 {
+        if isOpen, held.bytes > limits.heldBytes / 2 || held.chunks.count + held.empties.count + session.names.count > limits.heldChunks / 2
+        {
             // The built-in tables are a backlog themselves, which the ordinary sessions can resume.
             builtIns?.notBefore = now + BuiltInCatchUp.overflowPause
             isOpen = false
@@ -128,7 +129,8 @@ extension Sync {
         if omitsCells, isClosed, namesDependent {
             // Nothing says what has overwritten an empty version, but no row needs it.
             var independent = HeldChunks()
-            for chunk in content.chunks where !session.dependent.contains(chunk.id) {
+            let dependent = session.dependent(ledger)
+            for chunk in content.chunks where !dependent.contains(chunk.id) {
                 // A whole update of a row whose insert is left out must wait for it, as a broadcast would.
                 independent.append(
                     chunk.ties == .reduced ? chunk : Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body), now: now)

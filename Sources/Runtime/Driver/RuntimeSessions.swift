@@ -48,6 +48,8 @@ extension RuntimeSQLAccess: SessionSQLAccess {
             // A token that can write nothing must not be able to keep the writer waiting.
             if let rights = bearer?.rights, rights.write == .named([]), !rights.changesSchema {
                 mailbox.end(because: .forbidden("the token \(rights.name) may not write any table", sql: nil), isAnswered: true)
+            } else if terms.migration != .none, let refusal = bearer?.rights.migrationRefusal {
+                mailbox.end(because: refusal, isAnswered: true)
             } else {
                 WriteLease(mailbox: mailbox, writer: node.writer, terms: terms) { [node] in node.transactionFailed($0) }.submit()
             }

@@ -31,6 +31,9 @@ final class MigrationLink: Sendable {
     /// The running job has the lease.
     var isUsed: Bool { isActive.load(ordering: .relaxed) && state.withLock { $0.isUsed } }
 
+    /// The same, and other hosts hold their writes for it.
+    var holdsMembers: Bool { isUsed && state.withLock { (try? $0.decision?.get())?.holding.isEmpty == false } }
+
     var isDecided: Bool { state.withLock { $0.decision != nil } }
 
     func decide(_ decision: Result<MigrationClaim.Grant, StoreError>, at stage: MigrationClaim.Stage) {

@@ -78,11 +78,8 @@ struct WriteLease: Sendable {
             let check = Instant.now + LeaseBudget.checkInterval
             let request = try mailbox.next(until: min(check, turn.schedule.deadline ?? check), entering: writer.gate, turn: budget.turn)
             if request == nil { try turn.wait() }
-            // The writes of all other hosts wait for a migration.
-            let isHolding = writer.migrations.isUsed
-            let (isWanted, hasWrites, isEnding) = writer.state.withLock {
-                (isHolding || !$0.queue.isEmpty, isHolding || $0.queue.hasWrites, $0.isEnding)
-            }
+            let (isWanted, hasWrites, isEnding) = writer.state.withLock { (!$0.queue.isEmpty, $0.queue.hasWrites, $0.isEnding) }
+            budget.holdsOtherHosts = writer.migrations.holdsMembers
             budget.waited(
                 until: .now, isWanted: isWanted || isEnding || turn.group.delaysSubscribers, isUrgent: hasWrites || isEnding,
                 clientWait: isEnding ? nil : mailbox.takeClientWait(), hasRequest: request != nil)

@@ -5,7 +5,7 @@ import PatinaProtocol
 import PatinaStore
 
 extension WriterThread {
-    /// How long an interactive transaction waits for a migration although it may not write the held tables.
+    /// How long an interactive transaction waits for a committed migration although it may not write the held tables.
     private static let holdWait = Duration.seconds(2)
 
     /// Returns false if the job was parked or has failed, because of a migration.
@@ -13,7 +13,8 @@ extension WriterThread {
         guard lease.terms.migration != .none else {
             guard store.migrations.isHoldingTables else { return true }
             // It cannot be run again, and it is not known which tables it will write.
-            let mayTry = store.migrations.isHoldFinal && !lease.terms.awaitsMigration && .coarseNow - job.createdAt >= Self.holdWait
+            let since = state.withLock { $0.finalHoldSince }
+            let mayTry = !lease.terms.awaitsMigration && since.map { Instant.now - $0 >= Self.holdWait } == true
             return mayTry || !retry(job, after: .heldByMigration)
         }
         do throws(StoreError) { try store.migrations.takeLease(lease.terms.migration) } catch {
@@ -21,6 +22,16 @@ extension WriterThread {
             return false
         }
         return true
+    }
+
+    /// Lets the parked jobs try again if the last job has narrowed or ended a hold.
+    func noteHold(of store: Store, wasFinal: Bool) {
+        let (isHolding, isFinal) = (store.migrations.isHoldingTables, store.migrations.isHoldingTables && store.migrations.isHoldFinal)
+        guard !isHolding || isFinal != wasFinal else { return }
+        state.withLock { state in
+            state.finalHoldSince = isFinal ? .now : nil
+            state.queue.unpark(dueAt: nil)
+        }
     }
 
     /// Runs a lease, and those queued behind it that may share its sync.

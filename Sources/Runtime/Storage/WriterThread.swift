@@ -40,6 +40,8 @@ final class WriterThread: Sendable {
         var broadcast: (@Sendable ([Result<TransactionOutcome, StoreError>]) -> Void)?
         /// `CommitSchedule.syncTime` after the last turn of leases.
         var syncTime = Duration.zero
+        /// Since when tables are held for a migration that may have committed.
+        var finalHoldSince: Instant?
     }
 
     enum Phase: Sendable {
@@ -181,9 +183,7 @@ final class WriterThread: Sendable {
                 let (before, wasHolding) = (store.logPages, store.migrations.isHoldingTables)
                 let wasFinal = wasHolding && store.migrations.isHoldFinal
                 run(job, store)
-                if wasHolding, !store.migrations.isHoldingTables || store.migrations.isHoldFinal != wasFinal {
-                    state.withLock { $0.queue.unpark(dueAt: nil) }
-                }
+                if wasHolding || store.migrations.isHoldingTables { noteHold(of: store, wasFinal: wasFinal) }
                 finishJob()
                 pausedUntil = pause(pages: store.logPages - before)
             case .finishCheckpoint:
@@ -255,6 +255,7 @@ final class WriterThread: Sendable {
         answer: @escaping @Sendable (Result<TransactionOutcome, StoreError>) -> Void
     ) {
         if let timeout, timeout <= .zero { return answer(.failure(.interrupted)) }
+        if case .migration = kind, let refusal = bearer?.rights.migrationRefusal { return answer(.failure(refusal)) }
         let work = WriterJob.Work.transaction(statements, key: key) { [fatal] result in
             if case .failure(let error) = result, error.isFatal { fatal.complete(error) }
             answer(result)

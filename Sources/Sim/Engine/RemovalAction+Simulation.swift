@@ -19,6 +19,9 @@ extension RemovalAction: SimulatedFault {
         do throws(StoreError) {
             let outcome = try store.changeClusterRecords(removals.map { .put($0.record) })
             simulation.faultEffects.mark(firing)
+            for host in simulation.hosts where removals.contains(where: { $0.actor == host.identity }) {
+                simulation.agents?.history.forgotten(host)
+            }
             simulation.chargeSyncs(to: author)
             simulation.committed(PlannedTransaction(node: author.index), outcome, process, at: author)
             simulation.scheduleSchemaWork(of: author)

@@ -32,8 +32,8 @@ package final class TableActivity: Sendable {
         package internal(set) var lastWriter: ActorID?
         /// Nanoseconds since 1970.
         package internal(set) var lastWritten: Int64 = 0
-        /// The number of the last commit that changed its rows.
-        var lastCommit: UInt64 = 0
+        /// The number of the last commit that changed its rows, and of the last merge that did.
+        var lastCommit: (any: UInt64, remote: UInt64) = (0, 0)
         /// Changes when `sums` no longer describes the rows, because the table was recreated or a snapshot was installed.
         package internal(set) var life: Int
         /// Changes whenever the indexes or columns may have changed.
@@ -63,10 +63,17 @@ package final class TableActivity: Sendable {
 
     package var commitCount: UInt64 { commits.load(ordering: .acquiring) }
 
-    /// Whether one of these tables may have changed since `commitCount` had this value.
-    func hasChanged(_ foldedNames: BytewiseSet, since commit: UInt64) -> Bool {
-        epochCommit.load(ordering: .relaxed) > commit
-            || entries.withLock { $0.contains { $0.lastCommit > commit && foldedNames.contains(folded($0.name)) } }
+    /// Whether a merge may have changed one of these tables since `commitCount` had this value. All names are folded.
+    ///
+    /// - Parameter locally: the tables in which local changes count too.
+    func hasChanged(_ names: BytewiseSet, since commit: UInt64, locally: BytewiseSet) -> Bool {
+        guard epochCommit.load(ordering: .relaxed) <= commit else { return true }
+        return entries.withLock { entries in
+            entries.contains { entry in
+                guard entry.lastCommit.any > commit, case let name = folded(entry.name), names.contains(name) else { return false }
+                return entry.lastCommit.remote > commit || locally.contains(name)
+            }
+        }
     }
 
     /// Records that any table may have changed.
@@ -178,7 +185,8 @@ final class WriteTally {
     @inline(__always)
     private static func add(_ pending: Pending, to entries: inout [TableActivity.Entry], _ sites: SiteTable, commit: UInt64) {
         guard pending.place < entries.count else { return }
-        entries[pending.place].lastCommit = commit
+        entries[pending.place].lastCommit.any = commit
+        if pending.sums.remoteCells > 0 { entries[pending.place].lastCommit.remote = commit }
         add(pending, to: &entries[pending.place], sites)
     }
 

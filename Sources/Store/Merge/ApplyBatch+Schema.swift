@@ -126,10 +126,15 @@ extension ApplyBatch {
         }
         guard !incoming.isEmpty else { return nil }
         for version in incoming { _ = replica.crashGuard.admit(GuardedWork(version.version.actor, version: version.version.version)) }
+        // Creating that table would change the schema.
+        let hasReviewed = try replica.connection.hasTable(UnseenWrites.table)
         let discards = try reviewDiscards(records, of: incoming, declarations, changesTables: mayChangeTables)
         schema.hasNewRecords = !records.isEmpty
         schema.hasMigration = incoming.contains(where: \.isMigration)
         guard mayChangeTables, declarations.isShared else { return discards }
+        // Without DDL, the rows are merged like any others, and subscribers get them one by one.
+        let hasDDL = incoming.contains { $0.records.contains { $0.kind == .schema } }
+        if !hasDDL, hasReviewed, replica.pendingTables(declarations).isEmpty { return discards }
         schema.expected = incoming.map(\.version)
         schema.written.formUnion(incoming.flatMap(\.tables).map { folded($0.name) })
         try changingSchema { batch throws(StoreError) in try batch.follow(declarations, with: follower) }

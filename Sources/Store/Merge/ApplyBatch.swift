@@ -182,6 +182,7 @@ struct ApplyBatch {
 
     mutating func complete(_ actor: ActorID, _ site: Int, _ versions: ClosedRange<UInt64>, hasRow: Bool) {
         if !hasRow { allHaveRows = false }
+        if site == replica.ownSite { replica.refetchedVersions.insert(versions) }
         backlog.buffered.isExact = false
         if replica.catalog.isSearchDue { (replica.schemaWork.mayHaveCleanup, replica.catalog.isSearchDue) = (true, false) }
         replica.context.recorder?.endVersion(actor, versions.upperBound)

@@ -77,7 +77,8 @@ struct RowMerger {
             return try hold(row, table, existence, "the key equals that of another row in SQLite's eyes, but not byte by byte")
         }
         if let window, try !mayMerge(row, table, &local, window) { return }
-        if row.causalLength > local.clock.causalLength, try waitsForInsert(row, table) { return }
+        if row.causalLength > local.clock.causalLength, row.causalLength & 1 == 1, try waitsForInsert(row, table) { return }
+        if catalog.held.waiting > 0 { try waits?.updates.rowArrived(row.key, in: table) }
         var values: PreparedStatement?
         defer { values?.reset() }
         let (rowid, held, wasThere) = (local.rowid ?? 0, local.held, local.rowid != nil)
@@ -128,10 +129,7 @@ struct RowMerger {
     private mutating func waitsForInsert(_ row: RowChange, _ table: Table) throws(StoreError) -> Bool {
         guard let (updates, source, written) = waits else { return false }
         let name = ActorVersion(clocks.sites.actors[site], version)
-        guard row.causalLength & 1 == 1, try updates.mustWait(row, in: table, from: source, of: name, written: written) else {
-            if catalog.held.waiting > 0 { try updates.rowArrived(row.key, in: table) }
-            return false
-        }
+        guard try updates.mustWait(row, in: table, from: source, of: name, written: written) else { return false }
         if case .retry = source { heldRows += 1 } else { try hold(row, table, nil, HeldTotals.waitingReason) }
         return true
     }

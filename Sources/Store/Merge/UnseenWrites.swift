@@ -121,7 +121,9 @@ struct UnseenWrites {
         let affected = changeset.tables.map { table in
             (entries[table.name] ?? []).compactMap { entry -> (Discard, Bool)? in
                 guard let discard = entry.change(missing: version), !discards.isSettled(version, for: discard.subject) else { return nil }
-                let isEarlier = precedes(version.actor, entry)
+                // A version that comes back after a restore may just as well have followed the migration.
+                let isRefetched = version.actor == replica.actor && replica.refetchedVersions.contains(version.version)
+                let isEarlier = isRefetched ? entry.absent.contains(version.actor) : precedes(version.actor, entry)
                 return discard.subject.conversion == nil || isEarlier ? (discard, isEarlier) : nil
             }
         }

@@ -12,6 +12,9 @@ final class WaitingUpdates {
     private static let patience: UInt64 = 5
     /// The number of waiting changes that may be examined for each review.
     private static let reviewedChanges = 512
+    private static let tooLargeLimit = 64
+    /// How far back a missing version of the writer suggests an update. A longer gap is usually one of skipped numbers.
+    private static let recentVersions: UInt64 = 256
     /// Column versions from here on are the stamps of `latest_write_wins`.
     private static let leastStamp: UInt64 = 1 << 40
 
@@ -27,10 +30,12 @@ final class WaitingUpdates {
 
     private let replica: ReplicaState
     var pending = PendingRows()
-    /// The rows with waiting changes that a merge has created or deleted.
+    /// The rows with waiting changes that a merge has written.
     var arrived: [(table: String, key: [UInt8])] = []
     /// The value of `calmReviews` when each row began to wait. It may have rows that wait no longer. Nil until it is needed.
     private var since: [UInt64: UInt64]?
+    /// The last versions that were refused because of the limits.
+    private var tooLarge: [ActorVersion] = []
     private var calmReviews: UInt64 = 0
     private var reviewsUntilPass = 0
     private var hadDeferredVersions = false
@@ -51,8 +56,11 @@ final class WaitingUpdates {
             let waited = calmReviews - (try loadedTimes()[hash] ?? 0)
             return pendingWrite != nil || pending.isIncomplete || !nothingIsMissing && waited < Self.patience
         case .alone where !resemblesInsert(row, in: table, of: version): break
+        case .group where pending.isIncomplete && !resemblesInsert(row, in: table, of: version): break
         case .alone, .group: guard let pendingWrite, pendingWrite < written else { return false }
         }
+        // Finding that out again would take as long as the first time.
+        if tooLarge.contains(version), pendingWrite != nil || pending.isIncomplete { throw overflow(in: table) }
         let others = try loadedTimes()[hash] == nil ? [] : HeldRows(clocks: replica.clocks).readWaiting(table.wireID, key: row.key)
         var columns = Set(row.cells.map(\.column))
         for other in others where other.change.causalLength == row.causalLength {
@@ -61,10 +69,15 @@ final class WaitingUpdates {
         // Updates may have overwritten all of the insert.
         guard columns.count < table.columns.count else { return false }
         guard replica.catalog.held.waiting < Self.limit, replica.catalog.held.waitingBytes < Self.byteLimit else {
-            throw .tooLarge(message: "table \(table.name): \(replica.catalog.held.waiting) updates already wait for their rows' inserts")
+            tooLarge = tooLarge.suffix(Self.tooLargeLimit) + [version]
+            throw overflow(in: table)
         }
         if others.isEmpty { since?[hash] = calmReviews }
         return true
+    }
+
+    private func overflow(in table: Table) -> StoreError {
+        .tooLarge(message: "table \(table.name): too many updates would wait for their rows' inserts")
     }
 
     /// An insert under an older schema lacks columns too, and should not be delayed. A wrong "yes" matters only if the change overtakes
@@ -72,15 +85,17 @@ final class WaitingUpdates {
     private func resemblesInsert(_ row: RowChange, in table: Table, of version: ActorVersion) -> Bool {
         guard row.causalLength == 1 else { return false }
         guard row.cells.allSatisfy({ $0.columnVersion >= Self.leastStamp }) else { return row.cells.contains { $0.columnVersion == 1 } }
-        // Stamps say nothing, so the writer's previous version must be here, and the columns must look like an earlier schema's.
-        let (entry, previous) = (replica.ledger[version.actor], version.version - 1)
-        guard previous == 0 || entry?.isComplete(previous) == true || entry?.partials[previous]?.missing.isEmpty == true else {
-            return false
+        // Stamps say nothing, so the writer's last versions must be here, and the columns must look like an earlier schema's.
+        let (entry, oldest) = (
+            replica.ledger[version.actor] ?? LedgerEntry(), max(version.version, Self.recentVersions) - Self.recentVersions
+        )
+        for gap in entry.incomplete(in: oldest...(version.version - 1)).ranges where oldest == 0 || gap.lowerBound > oldest {
+            guard gap.allSatisfy({ $0 == 0 || entry.partials[$0]?.missing.isEmpty == true }) else { return false }
         }
         return row.cells.count * 2 >= table.columns.count || row.cells.allSatisfy { $0.column < row.cells.count }
     }
 
-    /// Call when a merge has created or deleted a row, while any change waits.
+    /// Call when a merge writes a row, while any change waits.
     func rowArrived(_ key: [UInt8], in table: Table) throws(StoreError) {
         if try loadedTimes()[PendingRows.hash(key, in: table)] != nil { arrived.append((table.wireID, key)) }
     }

@@ -93,7 +93,7 @@ package struct UnseenWriteSummary: Hashable, Sendable {
 /// The errors of transactions that conflict with a migration. They are values, because the cases of `StoreError` are frozen.
 extension StoreError {
     package static let otherMigration = rolledBack("another host has changed the schema in the meantime, or is doing so")
-    package static let migrationMissedWrites = rolledBack("another host has written to its tables in the meantime")
+    package static let migrationMissedWrites = rolledBack("its tables were written in the meantime")
     package static let migrationTimedOut = rolledBack("a host, which the agent's log names, did not hold its writes in time")
     /// The transaction has turned out to be a migration. Its engine runs it again with `MigrationTerms.declared`.
     package static let needsLease = rolledBack("it must take the lease first")

@@ -4,6 +4,9 @@ import PatinaCore
 struct MigrationLease {
     let replica: ReplicaState
 
+    /// How long the retry of a migration is expected.
+    private static let retryTime = Duration.seconds(30)
+
     private var state: SharedSchemaState { replica.shared }
 
     /// Whether migrations replicate as one version, with a lease. A peer cannot apply one before the record that shares the schema.
@@ -32,16 +35,35 @@ struct MigrationLease {
 
     /// The open transaction is a migration from here on. If it can, it starts again, with the lease first.
     func require() throws(StoreError) {
-        guard let client = state.client, !client.isMigration, try isInUse() else { return }
+        guard let client = state.client, !client.isMigration, replica.context.bearer?.rights.migrationRefusal == nil, try isInUse() else {
+            return
+        }
         if let broker = state.broker {
             if client.mayRestart { throw .needsLease }
             if state.isBehind { throw DDLRunner.behind("run a migration") }
-            if let (tables, commit) = client.earlierReads, replica.tally?.activity.hasChanged(tables, since: commit) == true {
-                throw .migrationMissedWrites
-            }
+            try checkEarlierReads()
             _ = try broker(try claim(.late, of: nil, client.terms))
         }
         state.client?.isMigration = true
+    }
+
+    /// Throws if another host has changed a table that the transaction read before it got the writer, or anyone a version table.
+    func checkEarlierReads() throws(StoreError) {
+        guard let (tables, commit) = state.client?.earlierReads else { return }
+        let versionTables = BytewiseSet(replica.options.sharedSchema.versionTables.map(folded))
+        if replica.tally?.activity.hasChanged(tables, since: commit, locally: versionTables) == true { throw missedWrites() }
+    }
+
+    /// Whether DDL that can start its transaction again takes the lease even if it is additive, because it is probably the retry of a
+    /// migration that has failed for lack of it.
+    var expectsRetry: Bool {
+        guard let failure = state.missedWritesAt, state.client?.mayRestart == true else { return false }
+        return (0..<Self.retryTime.nanoseconds).contains(replica.options.wallClock() - failure)
+    }
+
+    private func missedWrites() -> StoreError {
+        if state.client?.terms == MigrationTerms.none { state.missedWritesAt = replica.options.wallClock() }
+        return .migrationMissedWrites
     }
 
     /// Call before a statement that is no DDL.
@@ -71,7 +93,11 @@ struct MigrationLease {
 
     /// Tells the members which tables the transaction has used, and makes sure that it has seen all their writes to those.
     func confirm(tables: [String]) throws(StoreError) -> MigrationClaim.Grant? {
-        try state.broker?(try claim(.commit, of: tables, state.client?.terms ?? .none))
+        do throws(StoreError) {
+            return try state.broker?(try claim(.commit, of: tables, state.client?.terms ?? .none))
+        } catch {
+            throw error == .migrationMissedWrites ? missedWrites() : error
+        }
     }
 
     /// - Parameter ids: nil for all of the application's tables.
@@ -87,6 +113,11 @@ struct MigrationLease {
         guard let first = SQLScanner.tokens(of: text).first else { return false }
         return ["INSERT", "UPDATE", "DELETE", "REPLACE"].contains(SQLScanner(text).text(of: first))
     }
+}
+
+extension Rights {
+    /// A migration holds the writes of all hosts, so it needs the right to change the schema.
+    package var migrationRefusal: StoreError? { changesSchema ? nil : .forbidden("the token \(name) may not run migrations", sql: nil) }
 }
 
 extension ReplicaState {

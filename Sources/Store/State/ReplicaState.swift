@@ -36,6 +36,8 @@ final class ReplicaState {
     var clusterRecordRevision: UInt64 = 0
     /// Grows with every reload of the catalog, and with `noteNewDeclarations`.
     private(set) var schemaRevision: UInt64 = 0
+    /// This actor's versions that the database had lost, and that this process has fetched from peers.
+    var refetchedVersions = IntervalSet()
     let shared: SharedSchemaState
     /// Nil unless the engine has called `Store.watchClock`. The wall clock is then always trusted.
     var clockWatch: (doubt: ClockDoubt, steadyClock: () -> Int64)?

@@ -47,6 +47,8 @@ final class SharedSchemaState {
     var terms = MigrationTerms.none
     /// The open transaction, if it is a client's.
     var client: ClientTransaction?
+    /// When a migration last failed because it had not taken the lease first, in nanoseconds since 1970.
+    var missedWritesAt: Int64?
     /// The migration for which tables are held may have committed.
     var isHoldFinal = false
     /// The ids of the tables that another host is migrating.
@@ -96,6 +98,8 @@ struct SchemaTransaction {
     var changeIDs: BytewiseDictionary<String> = [:]
     /// The tables before it.
     let originalTables: [TableDescription]
+    /// It began before its last statement, whose rows subscribers are therefore not told.
+    var hasUnrecordedRows = true
     /// The number of its `DiscardRecord`s.
     var recordedDiscards = 0
     /// The ids of all its changes, including those that were rolled back.

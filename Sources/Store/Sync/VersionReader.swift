@@ -198,12 +198,13 @@ struct VersionReader {
                 let count = answer.chunks.count
                 let rest = try serve(stored, only: nil, into: &answer)
                 let isReduced = !rest.isEmpty || answer.chunks[count...].contains { $0.ties == .reduced }
-                if isReduced, try answer.builtIns?.isDependent(stored) == true {
-                    answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: [], ties: .reduced))
+                if isReduced, let needs = try answer.builtIns?.needs(of: stored) {
+                    answer.chunks += needs.map { Chunk(id: name, timestamp: $0.timestamp, body: [], ties: .reduced) }
                 }
                 if !rest.isEmpty { return rest + wants(actor, low, below: version) }
             } else {
-                answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: []))
+                let hasDeleted = try answer.builtIns?.mayHaveDeleted(stored) != false
+                answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: [], ties: hasDeleted ? .shared : .none))
             }
         }
         return []

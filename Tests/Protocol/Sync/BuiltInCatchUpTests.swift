@@ -82,11 +82,14 @@ import Testing
     @Test("built-in tables: only the reduced versions that the server names wait for such a transaction")
     func dependent() throws {
         let (harness, _) = try delayed(peers: [.builtInsFirst, .builtInDependencies])
+        func name(_ version: UInt64, needs need: MixedVersionName) -> Chunk {
+            Chunk(id: Self.chunk(version, .reduced).id, timestamp: need.timestamp, body: [], ties: .reduced)
+        }
         let id = try #require(harness.opened.first?.id)
         harness.receive(id, .state(Self.state(upTo: 5_000)), isFirst: true)
         harness.receive(
             id, .chunk(Self.chunk(9, .none, body: [])), .chunk(Self.chunk(8, .shared)), .chunk(Self.chunk(7, .reduced)),
-            .chunk(Self.chunk(7, .reduced, body: [])), .chunk(Self.chunk(6, .reduced)), .end(remaining: []))
+            .chunk(name(7, needs: .any)), .chunk(Self.chunk(6, .reduced)), .chunk(name(6, needs: .anyWithDeletion)), .end(remaining: []))
         #expect(harness.together.map { $0.chunks.map(\.id.version) } == [[8, 6]])
     }
 

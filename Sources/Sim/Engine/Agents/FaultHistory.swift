@@ -41,6 +41,8 @@ final class FaultHistory {
         /// When the process ended that began to leave then. Later ones may have failed to start.
         var stoppedAt = Instant.distantPast
         var isLeaving = false
+        /// An operator had it forgotten.
+        var forgottenAt = Instant.distantPast
         /// When its last two processes started, the earlier one first.
         var starts = [Instant.distantPast, .distantPast]
         /// The fault that has replaced its database since it was last ready.
@@ -170,6 +172,8 @@ final class FaultHistory {
 
     /// A fault has taken a host for good without which this one cannot catch up.
     func awaitsOperator(_ host: SimulatedHost) { hosts[host.index].trouble.extend(to: now) }
+
+    func forgotten(_ host: SimulatedHost) { hosts[host.index].forgottenAt = now }
 
     func processEnds(at host: SimulatedHost) {
         if self[host].stoppedAt < self[host].leftAt { hosts[host.index].stoppedAt = now }

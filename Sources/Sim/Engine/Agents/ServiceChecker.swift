@@ -142,7 +142,7 @@ final class ServiceChecker {
         let start = max(state.isLeaving ? state.starts[1] : state.starts[0], observer.upSince) + FaultHistory.catchUpTime
         let servedSince = max(truth.since, start, history.inTouchSince(observer, host), state.faultyDiskAt) + FaultHistory.bound
         let isQuick = state.awayAt - state.leftAt < observer.settings.availability.restartTime / 2
-        return isQuick && servedSince < state.leftAt && state.failsToStartAt < state.leftAt ? .bridged : .exempt(.liveInstances)
+        return isQuick && max(servedSince, state.failsToStartAt, state.forgottenAt) < state.leftAt ? .bridged : .exempt(.liveInstances)
     }
 
     /// A host that says that it is not ready may give errors while a peer is away, or while it refuses outdated versions.

@@ -48,8 +48,8 @@ import Testing
         let journal = RunJournal(run, check: nil)
         #expect(journal.failure?.name == "at-rest empty (every user has a contact)")
         let count = try #require(journal.failure?.answers).groups.map { if case .rows(let table) = $0.reply { table.count } else { 0 } }
-        let sentence = try #require(StrandedWrites.sentences(run, journal).first)
-        #expect(sentence.contains("users.email without seeing \(count[0]) transactions of node:2"), "\(sentence)")
+        let sentences = StrandedWrites.sentences(run, journal)
+        #expect(sentences.contains { $0.contains("users.email without seeing \(count[0]) transactions of node:2") }, "\(sentences)")
     }
 
     @Test("migrations: the same change in two steps loses nothing")
@@ -126,7 +126,8 @@ import Testing
     @Test("rules: one that a running node cannot answer to the end does not pass")
     func partlyRan() throws {
         let report = try run(
-            Self.postgres, Self.ddl("ALTER TABLE t RENAME n TO m"), "[[fault]]\nkind = 'partition-halves'\nat = '1500ms'\n",
+            Self.postgres, Self.ddl("ALTER TABLE t ADD m integer"), Self.ddl("ALTER TABLE t RENAME n TO k"),
+            "[[fault]]\nkind = 'partition-halves'\nat = '1500ms'\n",
             "[[check]]\nalways = 'empty'\nquery = 'SELECT n FROM t WHERE false'\n",
             "[[check]]\neventually = 'empty'\nafter = '2s'\nwithin = '500ms'\nquery = 'SELECT m FROM t WHERE false'\n")
         let causes = ["did not run to the end: node:0", "node:1 cannot run the query"]

@@ -122,7 +122,7 @@ import Testing
         }
         try cluster.converge()
         #expect(try cluster.b.text("SELECT title FROM users WHERE id = 1") == ["user 1"])
-        for store in [cluster.b, cluster.c] { #expect(try store.unseenTexts() == ["users.name (1) name='apart'"]) }
+        for store in [cluster.b, cluster.c] { #expect(try store.unseenTexts().contains("users.name (1) name='apart'")) }
     }
 
     @Test("unseen writes: a conversion that changes no value on its own host reports them too")

@@ -347,7 +347,7 @@ import Testing
     // MARK: The lease
 
     @Test(
-        "migration lease: a transaction that is more than additive DDL starts again with the lease, and commits with the tables that it used",
+        "migration lease: a transaction that is more than additive DDL starts again with it, and commits with the tables that it used",
         arguments: [
             (["ALTER TABLE users DROP name"], ["users"]), (["ALTER TABLE users ALTER cents TYPE TEXT"], ["users"]),
             (["ALTER TABLE users RENAME name TO title"], []), (["ALTER TABLE users RENAME TO people"], ["users"]),
@@ -395,7 +395,8 @@ import Testing
         let table = statements[0].hasSuffix("old") ? "old" : "users"
         try b.run("UPDATE \(table) SET name = 'later'")
         try cluster.converge()
-        #expect(try b.unseenTexts() == ["users (9) name=NULL cents=NULL"])
+        let unseen = try b.unseenTexts()
+        #expect(unseen == ["users (9) name=NULL \(statements.contains { $0.hasSuffix("mills") } ? "mills" : "cents")=NULL"])
     }
 
     @Test("migrations: one sees the previous one although that has left a large table to be rebuilt")

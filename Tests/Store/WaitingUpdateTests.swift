@@ -57,8 +57,11 @@ import Testing
 
         let third = try StoreHarness("waiting-update-third-\(rows)-\(isReinserted)").store(3, schema: Self.narrow)
         let served = try reader.serve([.versions(writer.actor, 1...writer.ledger.head(of: writer.actor))])
-        third.take(served.chunks)
-        #expect(try third.text(Self.view) == Array(repeating: "a:82", count: rows))
+        third.take(served.chunks, served.empties)
+        let copied = try third.text(Self.view)
+        #expect(served.remaining.isEmpty && third.ledger.fingerprint == writer.ledger.fingerprint)
+        #expect(Set(copied) == ["a:82"])
+        #expect(copied.count == rows)
     }
 
     @Test("waiting updates: they wait as long as their insert is deferred (come by sync)", arguments: [false, true])

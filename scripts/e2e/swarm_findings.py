@@ -14,6 +14,7 @@ KNOWN_FAULTS = {"audit-blocked": 170, "isolation-outlasts-loss": 2516}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 835),
+    "built-ins-queued": ("dead instances are not served", 3090),
     "claims-ignored": ("dead instances are not served", 2),
     "deferred-taken-as-applied": ("reads show whole transactions", 120),
     "denials-forgotten": ("stored revocations hold", 34),

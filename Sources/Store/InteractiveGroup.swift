@@ -175,7 +175,9 @@ package final class InteractiveGroup {
     package func rollBack(because error: StoreError) {
         (store.context.bearer, store.context.visible, store.replica.shared.client) = (nil, nil, nil)
         guard let open = open.take() else { return }
-        if !error.isFatal, !error.isCorruptIndex, (try? rollBackToSavepoint(open)) != nil { return }
+        // Only a whole rollback forgets that the transaction was a migration.
+        let isPartial = !error.isFatal && !error.isCorruptIndex && !store.replica.shared.hasTransaction
+        if isPartial, (try? rollBackToSavepoint(open)) != nil { return }
         rollBackAll(because: error, clockChanges: open.clockChanges)
     }
 

@@ -13,6 +13,7 @@ extension Store {
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
         backlog.waitingUpdates?.tidy(hasDeferredVersions: waitingVersions > 0)
+        backlog.waitingUpdates?.pending.willMerge(group.chunks, replica)
         var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && waitingVersions > 0, source: .group)
         do throws(StoreError) {
             let reply = try merge(group, without: excluded, &batch)

@@ -377,7 +377,10 @@ public final class Store: TransactionOwner {
     }
 
     func commitWriting() throws(StoreError) {
-        if replica.hasNewSchema || context.recorder?.hasForeignChanges == true { replica.tally?.isIncomplete = true }
+        if replica.hasNewSchema {
+            replica.tally?.noteReload(schemaVersion: catalog.schemaVersion, isMigration: replica.shared.hasTransaction)
+        }
+        if context.recorder?.hasForeignChanges == true { replica.tally?.isIncomplete = true }
         replica.tally?.activity.willCommit(schemaRevision: replica.schemaRevision)
         try commitAndPublish()
         replica.tally?.commit(replica.sites)

@@ -308,14 +308,25 @@ def test_first_attempt_under_writes(workspace: Workspace) -> None:
 
 
 def test_outdated_read(workspace: Workspace) -> None:
-    """A block that has read a table before its lease fails if that table has changed, and the hint names the setting."""
+    """A block that has read a table before its lease fails if another host has changed that table, and the hint names the setting."""
     hosts = three_hosts(workspace)
     script = (
-        "BEGIN;\nSELECT count(*) FROM users;\n\\! psql -Xqc 'DELETE FROM users WHERE id = 1'\n"
+        f"BEGIN;\nSELECT count(*) FROM users;\n\\! psql -p {hosts.ports[1]} -Xqc 'DELETE FROM users WHERE id = 1'\n"
         "INSERT INTO alembic_version VALUES ('1');\nCOMMIT;\n")
     (workspace.directory / "migration.sql").write_text(script)
     errors = hosts.run("psql", "-Xq", "-v", "ON_ERROR_STOP=1", "-v", "VERBOSITY=verbose", "-f", "migration.sql", expect=3).stderr
     check("40001" in errors and "patina.migration" in errors, f"the error: {errors}")
+
+
+def test_unrelated_writes_after_read(workspace: Workspace) -> None:
+    """A conversion that follows a read of the version table succeeds while other tables are written."""
+    hosts = three_hosts(workspace)
+    with inserting(hosts.agents[:1], []):
+        for kind in ("text", "integer", "text"):
+            conversion = f"ALTER TABLE credits ALTER owner TYPE {kind} USING owner::{kind}"
+            hosts.psql("BEGIN", "SELECT * FROM alembic_version", conversion, "COMMIT")
+    shared_schema.wait_for_content(hosts.agents, "the users")
+    check_equal(unseen(hosts.agents), "", "the unseen writes")
 
 
 def test_held_writes_take_no_slot(workspace: Workspace) -> None:

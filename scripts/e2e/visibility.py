@@ -124,7 +124,10 @@ def test_catalog_beside_mixed_transaction(workspace: Workspace) -> None:
     put(first, "agent/service/register", {"Name": "web", "Port": 81, "Check": {"CheckID": "n", "TTL": "10m"}})
     put(first, "agent/check/pass/n")
     put(first, "agent/service/register", {"Name": "sick", "Port": 82, "Check": {"CheckID": "s", "TTL": "10m"}})
-    write(first, "UPDATE consul_checks SET output = 'noted' WHERE id = 's'", "INSERT INTO accounts VALUES (1, 1)")
+    for name in ("removed", "kept"):
+        put(first, "agent/service/register?replace-existing-checks=true", {"Name": "db", "Check": {"CheckID": name, "TTL": "10m"}})
+    accounts = "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 1500) INSERT INTO accounts SELECT i, 1 FROM s"
+    write(first, "UPDATE consul_checks SET output = 'noted' WHERE id IN ('s', 'kept')", accounts)
     # Without a restart, the first host would repeat its broadcasts.
     first.terminate(30)
     first.start()

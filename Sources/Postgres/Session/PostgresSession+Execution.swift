@@ -138,7 +138,7 @@ extension PostgresSession {
         guard transaction.holdsWriter, transaction.handle?.abortion == error, error.code == .timeout || error.code == .overloaded else {
             return error
         }
-        return PostgresError("40001", "\(error)", hint: "Retry the transaction. Keep it short, or raise the limit.")
+        return PostgresError("40001", "\(error)", hint: "Retry the transaction, and keep it short.")
     }
 
     // MARK: Writing

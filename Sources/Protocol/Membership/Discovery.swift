@@ -74,7 +74,9 @@ struct Discovery: Sendable {
         }
         let retry = min(configuration.joinRetryFloor * (1 << min(attempts, 20)), configuration.joinRetryCap)
         attempts += 1
-        return random.duration(in: retry / 2...retry * 3 / 2)
+        let delay = random.duration(in: retry / 2...retry * 3 / 2)
+        // The members of its previous run may have forgotten this node, so that only it can heal a partition.
+        return persisted.isEmpty ? delay : min(delay, regular)
     }
 
     /// Restarts the backoff if it has grown long, and returns whether it did.

@@ -100,7 +100,10 @@ struct BuiltInSession: Sendable {
         for name in names where name.ties != .reduced && !ledger.isComplete(name.id.actor, name.id.version) {
             missing.formUnion([.any, .written(name.timestamp)] + (name.ties == .shared ? [.anyWithDeletion] : []))
         }
-        for name in names where name.ties == .reduced && missing.contains(MixedVersionName(name.timestamp)) {
+        func waits(_ name: Chunk) -> Bool { name.ties == .reduced && missing.contains(MixedVersionName(name.timestamp)) }
+        // A version that waits may have deleted rows too.
+        if names.contains(where: waits) { missing.insert(.anyWithDeletion) }
+        for name in names where waits(name) {
             dependent.insert(IntervalSet(name.id.versions), of: name.id.actor)
         }
         return dependent

@@ -6,7 +6,7 @@ import PatinaStore
 
 extension WriterThread {
     /// How long an interactive transaction waits for a committed migration although it may not write the held tables.
-    private static let holdWait = Duration.seconds(2)
+    private static let holdWait = Duration.seconds(10)
 
     /// Returns false if the job was parked or has failed, because of a migration.
     func isReady(_ job: WriterJob, _ lease: WriteLease, _ store: Store) -> Bool {

@@ -46,7 +46,7 @@ package final class TableActivity: Sendable {
     let entries = Mutex<[Entry]>([])
     fileprivate let commits = Atomic<UInt64>(0)
     private let epoch = Atomic<UInt64>(0)
-    /// `commits` at the last change of `epoch`.
+    /// `commits` when any table may last have changed.
     private let epochCommit = Atomic<UInt64>(0)
     private let schemaRevision = Atomic<UInt64>(0)
 
@@ -76,10 +76,10 @@ package final class TableActivity: Sendable {
         }
     }
 
-    /// Records that any table may have changed.
-    func advanceEpoch() {
+    /// Records that any table may have changed, or only the catalog in memory.
+    func advanceEpoch(changesTables: Bool = true) {
         epoch.add(1, ordering: .releasing)
-        epochCommit.store(commitCount, ordering: .relaxed)
+        if changesTables { epochCommit.store(commitCount, ordering: .relaxed) }
     }
 
     /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.
@@ -117,6 +117,15 @@ final class WriteTally {
     private var catalogs = 0
     /// The next commit may change rows that were not counted.
     @exclusivity(unchecked) var isIncomplete = false
+    /// The next commit follows a reload of the catalog, which a rollback causes too.
+    @exclusivity(unchecked) private var isReloaded = false
+    private var schemaVersion: Int64?
+
+    /// Call before a commit that follows a reload of the catalog.
+    func noteReload(schemaVersion version: Int64, isMigration: Bool) {
+        if isMigration || version != schemaVersion { isIncomplete = true }
+        (isReloaded, schemaVersion) = (true, version)
+    }
 
     /// Discards the uncommitted counts.
     @inline(__always)
@@ -172,8 +181,8 @@ final class WriteTally {
     /// Publishes the counts after a commit.
     func commit(_ sites: SiteTable) {
         let number = activity.commits.add(1, ordering: .releasing).newValue
-        if isIncomplete { activity.advanceEpoch() }
-        isIncomplete = false
+        if isIncomplete || isReloaded { activity.advanceEpoch(changesTables: isIncomplete) }
+        (isIncomplete, isReloaded) = (false, false)
         guard current.place >= 0 else { return }
         activity.entries.withLock { entries in
             Self.add(current, to: &entries, sites, commit: number)

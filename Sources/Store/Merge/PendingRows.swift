@@ -68,6 +68,13 @@ struct PendingRows {
     /// Call before deferred versions are merged that did not fit the schema or the pauses before.
     mutating func invalidate() { (revision, unread) = (nil, VersionSets()) }
 
+    /// Withheld versions whose rows did not fit must not wait for themselves when they are offered again.
+    mutating func willMerge(_ chunks: [Chunk], _ replica: ReplicaState) {
+        guard isIncomplete else { return }
+        let offered = Set(chunks.map { ActorVersion($0.id.actor, $0.id.version) })
+        if writers.values.contains(where: { !$0.isStored && offered.contains($0.version) }) { prune(keepsUnstored: false, replica) }
+    }
+
     /// - Parameter keepsUnstored: withheld and refused versions can still arrive.
     mutating func prune(keepsUnstored: Bool, _ replica: ReplicaState) {
         guard !writers.isEmpty else { return }

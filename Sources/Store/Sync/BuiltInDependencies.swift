@@ -33,6 +33,10 @@ struct BuiltInDependencies {
                     let id = Bookkeeping.versionID(site, number)
                     guard !visited.contains(id), site < clocks.sites.count else { continue }
                     visited.append(id)
+                    if let result = known[id] {
+                        needs += result.filter { !needs.contains($0) }
+                        continue
+                    }
                     guard let other = try Bookkeeping.readVersion(clocks.connection, site: site, number, actor: clocks.sites.actors[site])
                     else { continue }
                     let isMixed = (try? KeyList.tables(other.keys, in: clocks.catalog))?.allSatisfy(tables.contains) != true
@@ -40,7 +44,9 @@ struct BuiltInDependencies {
                 }
             }
         }
-        for id in visited { known[id] = needs }
+        if needs.contains(.any) || needs.count > Self.mixedLimit { needs = [.any] }
+        // The versions that it has led to need no more than it does, but they may need less.
+        for id in needs.isEmpty ? visited : [first] { known[id] = needs }
         return needs
     }
 
@@ -49,13 +55,16 @@ struct BuiltInDependencies {
         try rows(of: stored)?.contains { $0?.causalLength != 1 } ?? true
     }
 
-    /// The clocks of a version's rows in built-in tables. One is nil if its row is gone, and all are if the version is too large.
+    /// The clocks of a version's rows in built-in tables. One is nil if its row is gone, and all are if there are too many.
     private func rows(of stored: StoredVersion) throws(StoreError) -> [RowClock?]? {
         var listed: [(table: Int64, row: ListedRow)] = []
-        guard !KeyPages.isHead(stored.keys), (try? KeyList.forEach(stored.keys, in: clocks.catalog, { listed.append(($0, $1)) })) != nil
-        else { return nil }
+        let id = Bookkeeping.versionID(stored.site, stored.version)
+        let isRead: Void? = try? KeyPages.forEachRow(clocks.connection, id: id, keys: stored.keys, in: clocks.catalog) { table, row in
+            if listed.count <= KeyPages.rowLimit, tables.contains(table) { listed.append((table, row)) }
+        }
+        guard isRead != nil, listed.count <= KeyPages.rowLimit else { return nil }
         var found: [RowClock?] = []
-        for (id, row) in listed where tables.contains(id) {
+        for (id, row) in listed {
             guard let table = clocks.catalog.table(withID: id) else { continue }
             switch row {
             case .deleted(let key): found.append(try clocks.readTombstone(table, key, 0..<key.count))

@@ -31,6 +31,7 @@ CAUSES: dict[str, list[tuple[str, str, str]]] = {
         ("sqla", "row", r"ORDER BY (attr\.conrelid|pg_catalog\.pg_index\.indrelid)"),
         ("php-doctrine", "row", r"ORDER BY a\.attnum"),
     ],
+    "Keys of a version table": [("django", "row", '"django_migrations"."id"')],
     "Abridged recording": [("pgbench-init", "tag", "^copy pgbench_accounts")],
     "Refused features": [
         ("protocol-edges", "course|row", r"german|'2024-01-02'::date|schema s1|^do |^grant|table tt|^merge"),

@@ -25,7 +25,9 @@ extension PostgresSession {
         let format = try CopyOptions.format(options, columns: columns.map(\.name), isInput: true)
         let values = columns.indices.map { columns[$0].isGenerated ? "DEFAULT" : "$\($0 + 1)" }.joined(separator: ", ")
         let insert = "INSERT INTO \(name) (\(list)) OVERRIDING SYSTEM VALUE VALUES (\(values))"
-        return try copyIn(try translate(insert, parameterTypes: columns.map(\.type.base)), table: table.name, columns, format)
+        return try copyIn(try translate(insert, parameterTypes: columns.map(\.type.base)), table: table.name, columns, format) {
+            try copiedColumns(columns.map(\.name), of: try relation(try node.child("relation"))).map(\.type) == columns.map(\.type)
+        }
     }
 
     private func copiedColumns(_ names: [String], of table: Relation) throws -> [RelationColumn] {
@@ -72,8 +74,11 @@ extension PostgresSession {
     }
 
     /// Collects rows before it takes the writer, so that a slow client delays nobody unless its input is large.
-    private func copyIn(_ plan: StatementPlan, table: String, _ columns: [RelationColumn], _ format: CopyFormat) throws -> StatementOutcome
-    {
+    ///
+    /// - Parameter hasSameTypes: whether the columns still have the types with which the command began.
+    private func copyIn(
+        _ plan: StatementPlan, table: String, _ columns: [RelationColumn], _ format: CopyFormat, hasSameTypes: () throws -> Bool
+    ) throws -> StatementOutcome {
         transaction.hasQueried = true
         output.copyResponse(isInput: true, isBinary: format.kind == .binary, columns: columns.count)
         try connection.flush()
@@ -91,18 +96,18 @@ extension PostgresSession {
                 batch.append(values)
                 (batchBytes, count) = (batchBytes + values.memoryBytes + 16 * values.count + 192, count + 1)
                 if batchBytes < PostgresLimits.copyBatchBytes, (try? batchCharge.set(batchBytes, for: "COPY")) != nil { continue }
-                try insert(batch, with: plan, mayCommit: false)
+                try insert(batch, with: plan, mayCommit: false, hasSameTypes)
                 (batch, batchBytes) = ([], 0)
             }
         }
-        if !batch.isEmpty { try insert(batch, with: plan, mayCommit: true) }
+        if !batch.isEmpty { try insert(batch, with: plan, mayCommit: true, hasSameTypes) }
         return StatementOutcome(tag: .counted("COPY"), changes: count)
     }
 
-    private func insert(_ rows: [[Value]], with first: StatementPlan, mayCommit: Bool) throws {
+    private func insert(_ rows: [[Value]], with first: StatementPlan, mayCommit: Bool, _ hasSameTypes: () throws -> Bool) throws {
         try withCurrentPlan(first) { plan in
             // The rows were parsed and rounded for the columns as they were before the migration.
-            guard plan.migrations == first.migrations else { throw PostgresError(StoreError.outdatedPlan) }
+            guard try plan.migrations == first.migrations || hasSameTypes() else { throw PostgresError(StoreError.outdatedPlan) }
             try seedIdentities()
             _ = try write(rows.map(plan.statement), of: plan, mayCommit: mayCommit)
         }

@@ -307,13 +307,14 @@ def test_postponed_purge(workspace: Workspace) -> None:
 
 def test_concurrent_changes(workspace: Workspace) -> None:
     """Two hosts change the schema without contact. They converge, and the status lists the lost change and the merged duplicate."""
-    agents = first, second = cluster(workspace, 2, schema=NOTES, db='constraints = "local"')
+    agents = first, second = cluster(workspace, 2, schema=NOTES, db='constraints = "local"', gossip="strict_readiness = false")
     check("notice: " in first.cli("exec", "CREATE UNIQUE INDEX one_text ON notes (text)").stderr, "the client gets no notice")
     wait_for_rollout(first)
     for number, (agent, other) in enumerate([(first, second), (second, first)]):
         other.terminate()
         if agent is second:
             agent.start()
+        wait_until(lambda agent=agent: agent.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready", 0.1)
         agent.client().execute(f"INSERT INTO notes VALUES ({number}, 'same')")
         agent.client().execute(f"ALTER TABLE notes RENAME COLUMN text TO by_{agent.name}")
     first.start()
@@ -352,13 +353,14 @@ def test_temporary_names(workspace: Workspace) -> None:
 
 def test_merged_tables(workspace: Workspace) -> None:
     """Two hosts create one table while they are apart, and later rename it differently. That is a problem until it is dropped."""
-    agents = first, second = cluster(workspace, 2, schema=NOTES)
+    agents = first, second = cluster(workspace, 2, schema=NOTES, gossip="strict_readiness = false")
     wait_until(lambda: all(schema_status(agent)["shared"] for agent in agents), 60, "the schema is seeded", 0.1)
     for agent, other in (agents, reversed(agents)):
         other.terminate()
         if agent is second:
             agent.start()
         wait_until(lambda agent=agent: agent.client().transact(["CREATE TABLE tmp (v)"]).status == 200, 60, "DDL is accepted", 0.1)
+        wait_until(lambda agent=agent: agent.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready", 0.1)
         agent.client().execute(f"ALTER TABLE tmp RENAME TO of_{agent.name}")
     first.start()
     wait_until(lambda: all("are merged" in problems(agent) for agent in agents), 60, "both hosts report it", 0.1)

@@ -17,18 +17,20 @@ import Testing
         #expect(bench.handle(.started).isEmpty)
     }
 
-    @Test("join: retries back off with jitter up to the cap, and turn to the members of an earlier run")
-    func retries() throws {
-        let bench = MembershipBench(bootstrap: [Bench.record(1).address], known: [Bench.record(2), Bench.record(3)])
+    @Test("join: retries back off with jitter up to the cap, and turn to the members of an earlier run", arguments: [false, true])
+    func retries(hasRestarted: Bool) throws {
+        let known = hasRestarted ? [Bench.record(2), Bench.record(3)] : []
+        let bench = MembershipBench(bootstrap: [Bench.record(1).address], known: known)
         var outputs = bench.handle(.started)
         #expect(outputs.packets.map(\.address) == [Bench.record(1).address])
         var nominal = Duration.milliseconds(500)
         for _ in 0..<10 {
             let wait = try #require(outputs.time(of: .announce(life: 1))) - bench.now
-            #expect((nominal / 2...nominal * 3 / 2).contains(wait))
+            let (least, most) = hasRestarted ? (Duration.seconds(5), Duration.seconds(10)) : (.seconds(15), .seconds(45))
+            #expect((min(nominal / 2, least)...min(nominal * 3 / 2, most)).contains(wait))
             nominal = min(nominal * 2, .seconds(30))
             outputs = bench.fire(.announce(life: 1), after: wait)
-            #expect(Set(outputs.packets.map(\.address)) == Set((1...3).map { Bench.record($0).address }))
+            #expect(Set(outputs.packets.map(\.address)) == Set(([Bench.record(1)] + known).map(\.address)))
         }
     }
 

@@ -14,6 +14,8 @@ struct Discovery: Sendable {
     private(set) var bootstrap: [Address]
     /// Members persisted by an earlier run. They are dropped once they are seen in this run.
     private var persisted: [MemberRecord]
+    /// Whether an earlier run had peers. Stays true when they are forgotten.
+    private let hadPeers: Bool
     /// Announcements since this node last knew another member.
     private var attempts = 0
     /// How often the backoff was cut short. Each time makes the pending timer stale.
@@ -27,6 +29,7 @@ struct Discovery: Sendable {
     init(bootstrap: [Address], persisted: [MemberRecord]) {
         self.bootstrap = bootstrap
         self.persisted = persisted
+        hadPeers = !persisted.isEmpty
     }
 
     /// Called on a start and on a rejoin.
@@ -76,7 +79,7 @@ struct Discovery: Sendable {
         attempts += 1
         let delay = random.duration(in: retry / 2...retry * 3 / 2)
         // The members of its previous run may have forgotten this node, so that only it can heal a partition.
-        return persisted.isEmpty ? delay : min(delay, regular)
+        return hadPeers ? min(delay, regular) : delay
     }
 
     /// Restarts the backoff if it has grown long, and returns whether it did.

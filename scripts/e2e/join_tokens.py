@@ -74,8 +74,9 @@ def test_join_tokens(workspace: Workspace) -> None:
     foreign = other.output("join-token", "create")
     check_equal(second.join(foreign.encode()).get("code"), "join_token_foreign", "the refusal of another cluster's token")
 
-    reusable = second.output("join-token", "create", "--ephemeral")
-    check_equal(third.join(b"", "--token", reusable).get("changed"), True, "whether a token from a host that is no signer works")
+    reusable = second.cli("join-token", "create", "--ephemeral").stdout.strip()
+    joined = third.join(b"", "--token", reusable)
+    check(joined.get("changed") is True, f"a token from a host that is no signer does not work: {joined}")
     check("ephemeral = true" in (third.directory / "config.toml").read_text(), "the host is not ephemeral")
     written = b"".join(contents(host.directory) + host.log.read_bytes() for host in (first, second))
     check(reusable[40:80].encode() not in written, "the token is stored or logged")

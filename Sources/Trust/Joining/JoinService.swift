@@ -30,6 +30,8 @@ package final class JoinService: Sendable {
         static let retention = 86_400
         /// The members that a token, or the bootstrap list of a new host, names.
         static let members = 5
+        /// How long a host that knows no signer waits to learn of one, and how often it looks.
+        static let (signerWait, signerPoll) = (Duration.seconds(3), Duration.milliseconds(50))
     }
 
     /// What a joining host gets besides its certificate. The schema is nil if its files are unreadable.
@@ -76,8 +78,11 @@ package final class JoinService: Sendable {
     package func makeToken(
         _ options: JoinToken.Options, seconds: Int, servers: [HostAndPort]
     ) async throws -> (token: JoinToken, record: JoinTokenRecord, changes: [ClusterRecordChange]) {
-        let (signers, members) = (await issuer.signerAddresses(), await node.members())
+        let (signers, members) = (await awaitSigners(), await node.members())
         guard issuer.isSigner || !signers.isEmpty else {
+            guard await node.hasCaughtUp() else {
+                throw SetupError("this host has not caught up, and knows no signer yet: retry when it is ready", code: .unavailable)
+            }
             throw SetupError("the cluster has no signer: run `patina ca add-signer` as root on the host with the CA key")
         }
         guard issuer.isSigner || !options.contains(.singleUse) else {
@@ -107,6 +112,15 @@ package final class JoinService: Sendable {
             if token.usedBy != nil { changes.append(.delete(.joinTokenUse, key: token.id)) }
         }
         return (token, record, changes)
+    }
+
+    /// A host that has just joined may not have received or read the signers' statements yet.
+    private func awaitSigners() async -> [Address] {
+        let deadline = node.now + Limits.signerWait
+        while true {
+            let signers = await issuer.signerAddresses()
+            guard signers.isEmpty, !issuer.isSigner, node.now < deadline, await node.sleep(for: Limits.signerPoll) else { return signers }
+        }
     }
 
     /// Live members that are likely to stay: this host if it signs, the other signers, and then any others.

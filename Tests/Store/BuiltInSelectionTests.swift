@@ -40,4 +40,23 @@ import Testing
         #expect(chunks.filter(\.body.isEmpty).allSatisfy { $0.timestamp == chunks[0].timestamp })
         #expect(chunks.filter { $0.id.version == versions[2] }.map(\.ties) == [.reduced])
     }
+
+    @Test("built-in tables: a version that too many others have overwritten may need any mixed one, and its neighbours do not")
+    func dependencyLimits() throws {
+        let writer = try StoreHarness("built-in-limits").store(1, schema: Self.schema)
+        func write(_ statements: String...) throws -> UInt64 { try #require(try writer.transact(statements.map { Statement($0) }).version) }
+        func needs(of version: UInt64) throws -> [MixedVersionName] {
+            var request = ReadRequest(wants: [.versions(writer.actor, 1...writer.ledger.head(of: writer.actor))], byteLimit: .max)
+            request.selectsBuiltIns = true
+            guard case .read(let chunks, _, []) = writer.perform(.read(request)) else { throw StoreError.closed }
+            return chunks.filter { $0.id.version == version && $0.body.isEmpty }.map { MixedVersionName($0.timestamp) }
+        }
+        let rows = "WITH RECURSIVE n(i) AS (SELECT 0 UNION ALL SELECT i + 1 FROM n WHERE i < 299)"
+        let (wide, narrow) = (
+            try write("\(rows) INSERT INTO consul_kv SELECT i, 1, 0 FROM n"), try write("INSERT INTO consul_kv VALUES ('a', 1, 0)")
+        )
+        for key in 0..<300 { _ = try write("UPDATE consul_kv SET value = 2 WHERE key = '\(key)'") }
+        _ = try write("UPDATE consul_kv SET value = 2 WHERE key = 'a'")
+        #expect(try needs(of: wide) == [.any] && needs(of: narrow) == [])
+    }
 }

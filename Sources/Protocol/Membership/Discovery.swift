@@ -16,6 +16,8 @@ struct Discovery: Sendable {
     private var persisted: [MemberRecord]
     /// Whether an earlier run had peers. Stays true when they are forgotten.
     private let hadPeers: Bool
+    /// This node's address in that run. If the node is a clone, its original is there.
+    private let formerAddress: Address?
     /// Announcements since this node last knew another member.
     private var attempts = 0
     /// How often the backoff was cut short. Each time makes the pending timer stale.
@@ -26,10 +28,12 @@ struct Discovery: Sendable {
     /// The members that were asked for the list because they contacted this node.
     private var contacts: [Address] = []
 
-    init(bootstrap: [Address], persisted: [MemberRecord]) {
+    /// - Parameter known: the members of the previous run, this node included.
+    init(bootstrap: [Address], known: [MemberRecord], own: MemberRecord) {
         self.bootstrap = bootstrap
-        self.persisted = persisted
-        hadPeers = !persisted.isEmpty
+        persisted = known.filter { $0.actor != own.actor && $0.address != own.address }
+        hadPeers = known.contains { $0.actor != own.actor }
+        formerAddress = hadPeers ? known.first { $0.actor == own.actor && $0.address != own.address }?.address : nil
     }
 
     /// Called on a start and on a rejoin.
@@ -106,6 +110,7 @@ struct Discovery: Sendable {
             if !persisted.isEmpty { persisted.removeAll { members.place(of: $0.actor) != nil } }
             let share = isLarge ? 0 : min((persisted.count + 3) / 4, Self.persistedFanout)
             Self.sample(persisted.map(\.address), max(count, share), except: own, into: &addresses, random: &random)
+            if isAlone, let formerAddress, !addresses.contains(formerAddress) { addresses.append(formerAddress) }
         }
         addresses.removeAll(where: isPresent)
         if !isAlone, !addresses.isEmpty {

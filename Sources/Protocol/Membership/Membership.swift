@@ -151,8 +151,7 @@ public struct Membership {
         isPacking = attributes.features.contains(.packedLists)
         self.limits = limits
         self.prefix = prefix
-        let persisted = known.prefix(limits.members).filter { $0.actor != identity.actor && $0.address != identity.address }
-        discovery = Discovery(bootstrap: bootstrap, persisted: persisted)
+        discovery = Discovery(bootstrap: bootstrap, known: Array(known.prefix(limits.members)), own: identity)
         boundary = ClusterBoundary(
             isOn: attributes.features.contains(.clusterIdentity) && !configuration.mutants.contains(.identityIgnored))
         members = MemberTable(own: identity)

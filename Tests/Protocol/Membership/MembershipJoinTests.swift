@@ -34,6 +34,13 @@ import Testing
         }
     }
 
+    @Test("join: a node that has moved also tries its former address, unless it has never had a peer", arguments: [false, true])
+    func formerAddress(hadPeers: Bool) {
+        let former = MemberRecord(actor: Bench.record(0).actor, address: Bench.record(7).address, generation: 1)
+        let bench = MembershipBench(known: hadPeers ? [former, Bench.record(2)] : [former])
+        #expect(bench.handle(.started).packets.map(\.address) == (hadPeers ? [Bench.record(2).address, former.address] : []))
+    }
+
     @Test("join: addresses that resolve later are tried at once, as long as the node is alone")
     func lateResolution() {
         let bench = MembershipBench()

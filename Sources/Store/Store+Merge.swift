@@ -13,27 +13,32 @@ extension Store {
         if group.chunks.isEmpty, group.empties.isEmpty { return .applied(changes: [], refused: []) }
         defer { if !backlog.courtesy.hasGivenWay { backlog.courtesy.end() } }
         backlog.waitingUpdates?.tidy(hasDeferredVersions: waitingVersions > 0)
-        backlog.waitingUpdates?.pending.willMerge(group.chunks, replica)
+        let wasPending = backlog.waitingUpdates?.pending.willMerge(group.chunks, replica) == true
         var batch = ApplyBatch(backlog, usesSavepoints: !group.required.isEmpty && waitingVersions > 0, source: .group)
         do throws(StoreError) {
             let reply = try merge(group, without: excluded, &batch)
-            if !batch.refused.isEmpty { notePendingRows(of: group) }
+            if !batch.refused.isEmpty { notePendingRows(of: group.chunks) }
             return reply
         } catch {
-            guard batch.suggestedRetry == .withIndependentChunks else { throw error }
+            guard batch.suggestedRetry == .withIndependentChunks else {
+                if wasPending { notePendingRows(of: group.chunks) }
+                throw error
+            }
         }
         let (harmless, refusedBefore) = batch.salvage(group)
+        let harmlessIDs = Set(harmless.map(\.id))
+        notePendingRows(of: group.chunks.filter { !harmlessIDs.contains($0.id) })
         // This makes sync try again as soon as the schema changes or a table is resumed.
         if !batch.deferred.isEmpty || backlog.deferred.versions > 0 { replica.schemaWork.hasWithheld = true }
         batch = ApplyBatch(backlog, usesSavepoints: false)
         if !harmless.isEmpty { _ = try merge(VersionGroup(chunks: harmless, empties: []), without: [], &batch) }
-        notePendingRows(of: group)
+        notePendingRows(of: harmless)
         return .applied(changes: batch.changes, refused: refusedBefore + batch.refused)
     }
 
     /// Remembers the rows of the withheld and refused chunks, because updates of them have to wait.
-    private func notePendingRows(of group: VersionGroup) {
-        for chunk in group.chunks where !ledger.contains(chunk.id) {
+    private func notePendingRows(of chunks: [Chunk]) {
+        for chunk in chunks where !ledger.contains(chunk.id) {
             backlog.waitingUpdates?.pending.note(chunk, replica)
         }
     }

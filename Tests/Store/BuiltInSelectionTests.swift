@@ -19,9 +19,10 @@ import Testing
         var request = ReadRequest(wants: [.versions(writer.actor, 1...versions[4])], byteLimit: .max)
         request.selectsBuiltIns = true
         guard case .read(let chunks, let empties, []) = writer.perform(.read(request)) else { throw StoreError.closed }
-        #expect(chunks.map(\.id.version) == [versions[4], versions[3], versions[0]])
-        #expect(chunks.map { BuiltInTableNames.areAll(in: $0.body) } == [false, true, true] && chunks[0].body.isEmpty)
-        #expect(chunks[2].ties == .reduced && empties.map(\.versions) == [versions[2]...versions[2]])
+        #expect(chunks.map(\.id.version) == [versions[4], versions[4], versions[3], versions[0]])
+        #expect(chunks.map { BuiltInTableNames.areAll(in: $0.body) } == [false, false, true, true] && chunks[0].body.isEmpty)
+        #expect(MixedVersionName(chunks[1].timestamp) == .write(table: 2))
+        #expect(chunks[3].ties == .reduced && empties.map(\.versions) == [versions[2]...versions[2]])
     }
 
     @Test("built-in tables: a reduced version is named if a transaction on other tables has overwritten it, directly or not")
@@ -41,7 +42,7 @@ import Testing
         #expect(chunks.filter { $0.id.version == versions[2] }.map(\.ties) == [.reduced])
     }
 
-    @Test("built-in tables: a version that too many others have overwritten may need any mixed one, and its neighbours do not")
+    @Test("built-in tables: a version that too many others have overwritten may need any mixed one of its table, and its neighbours do not")
     func dependencyLimits() throws {
         let writer = try StoreHarness("built-in-limits").store(1, schema: Self.schema)
         func write(_ statements: String...) throws -> UInt64 { try #require(try writer.transact(statements.map { Statement($0) }).version) }
@@ -57,6 +58,6 @@ import Testing
         )
         for key in 0..<300 { _ = try write("UPDATE consul_kv SET value = 2 WHERE key = '\(key)'") }
         _ = try write("UPDATE consul_kv SET value = 2 WHERE key = 'a'")
-        #expect(try needs(of: wide) == [.any] && needs(of: narrow) == [])
+        #expect(try needs(of: wide) == [.write(table: 2)] && needs(of: narrow) == [])
     }
 }

@@ -8,6 +8,7 @@ from catalog import put
 from harness import Agent, Workspace, check, check_equal, wait_until
 from health import status
 from services import Finder
+from support import nightly, time_limit
 
 COMMON = """
 CREATE TABLE svc (id INTEGER PRIMARY KEY NOT NULL, port INTEGER DEFAULT 0);
@@ -135,6 +136,50 @@ def test_catalog_beside_mixed_transaction(workspace: Workspace) -> None:
     query = "SELECT s.port, c.status FROM consul_services AS s JOIN consul_checks AS c ON c.service_id = s.id"
     wait_until(lambda: second.client().query(query) == [[81, "passing"]], 30, "the service has arrived")
     check_equal(second.client().query("SELECT name FROM consul_services"), [["web"]], "the services, which are whole or absent")
+
+
+def test_checks_beside_mixed_keys(workspace: Workspace) -> None:
+    """A transaction on keys and on a paused table holds back no check, not even one whose service has lost another check."""
+    first = Finder(workspace, "one", schema=COMMON).start().find()
+    second = Finder(workspace, "two", [first], schema=COMMON).start().find()
+    workspace.wait_for_members([first, second])
+    put(first, "kv/flag", "1")
+    checks = [{"CheckID": name, "TTL": "10m", "Status": "passing"} for name in ("removed", "kept")]
+    put(first, "agent/service/register", {"Name": "web", "Port": 81, "Checks": checks})
+    put(first, "agent/check/deregister/removed")
+    first.cli("table", "pause", "accounts", "--wait", "30")
+    second.terminate(30)
+    put(first, "agent/check/fail/kept?note=timeout")
+    write(first, "UPDATE consul_checks SET output = 'refused'")
+    write(first, "DELETE FROM consul_kv", "INSERT INTO accounts VALUES (1, 1)")
+    first.terminate(30)
+    first.start()
+    second.start()
+    wait_until(lambda: second.client().query("SELECT status FROM consul_checks") == [["critical"]], 30, "the failure has arrived")
+
+
+@nightly
+@time_limit(300)
+def test_large_withheld_group(workspace: Workspace) -> None:
+    """Withheld updates do not wait for an insert of their own group, where they would exceed the limit on waiting updates."""
+    wide = "CREATE TABLE wide (id INTEGER PRIMARY KEY NOT NULL, a INTEGER DEFAULT 0, b INTEGER DEFAULT 0, c INTEGER DEFAULT 0);"
+    first = Finder(workspace, "one", schema=COMMON + wide).start().find()
+    second = Finder(workspace, "two", [first], schema=COMMON + wide).start().find()
+    workspace.wait_for_members([first, second])
+    first.cli("table", "pause", "accounts", "--wait", "30")
+    second.terminate(30)
+    numbers = "WITH RECURSIVE s(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM s WHERE i < 140000)"
+    write(first, f"{numbers} INSERT INTO wide SELECT i, 1, 1, 1 FROM s")
+    for statement in ("UPDATE wide SET a = 2", "UPDATE wide SET b = 2", "INSERT INTO accounts VALUES (1, 1)"):
+        write(first, statement)
+    first.terminate(30)
+    first.start()
+    second.start()
+    wait_until(lambda: any("withholds" in each for each in status(second)["problems"]), 60, "the rows are withheld", pause=0.5)
+    first.cli("table", "resume", "accounts")
+    wait_until(lambda: second.client().scalar("SELECT count(*) FROM wide") > 0, 60, "the rows have arrived", pause=0.1)
+    check_equal(second.client().query("SELECT a, b, count(*) FROM wide GROUP BY a, b"), [[2, 2, 140000]], "the rows")
+    check("too many updates" not in second.log_text(), "a version was refused")
 
 
 def test_catalog_during_rollout(workspace: Workspace) -> None:

@@ -8,7 +8,7 @@ struct PeerEvidence {
     /// The database had synced before this start.
     private let hadSynced: Bool
     /// The permanent hosts of the previous run that this one has not been level with.
-    private var awaited: Set<ActorID>
+    private(set) var awaited: Set<ActorID>
     /// The most recent level peers that are witnesses.
     private var witnesses: [ActorID] = []
     private var hasPermanentWitness = false

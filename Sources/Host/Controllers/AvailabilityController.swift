@@ -362,8 +362,12 @@ package final class AvailabilityController: Controller {
     package func symptoms(in context: any ControllerContext) -> [Symptom] {
         let unreachable = context.node.unreachablePeers.filter { context.now - $0.since >= Self.unreachableTime }
         let stopped = view.phase == .alone ? unlistedHosts(in: context).prefix(1).map(Symptom.stopped) : []
+        let isStuck = lacksWitness && !readiness.isCurrent && delay.wait == .nothing
+        // Those that are down have a problem of their own.
+        let awaited = isStuck ? context.hostStates().filter { $0.fate != .down }.map(\.member.member) : []
+        let named = awaited.filter { !$0.state.isPresent && evidence.awaited.contains($0.record.actor) }.map(Symptom.awaited)
         return stopped + (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
-            + (lacksWitness && !readiness.isCurrent && delay.wait == .nothing ? [.lacksWitness] : [])
+            + (isStuck ? [.lacksWitness] + named.prefix(Symptom.namedLimit) : [])
             + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)
     }
 }

@@ -26,6 +26,15 @@ extension Symptom {
         "this host is not ready, because none of the peers that it reaches has caught up with the cluster: start a permanent host that is "
             + "down, or retire those hosts with `patina cluster remove`", about: "no witness")
 
+    /// Names the actor, because the host may have a new one by now.
+    static func awaited(_ member: Member) -> Symptom {
+        let actor = member.record.actor
+        let text =
+            "this host waits for \(member.attributes.host ?? "a host"), which was stopped and may have newer data: start its agent, or "
+            + "retire it with `patina cluster remove \(actor)`"
+        return Symptom(.cutOff, text, about: "\(actor)")
+    }
+
     static func stopped(_ host: RememberedHost) -> Symptom {
         let text =
             "this host cannot catch up, because \(host.name ?? "the host \(host.record.actor)") was stopped and may have newer data: "

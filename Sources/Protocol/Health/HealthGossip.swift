@@ -81,6 +81,8 @@ struct HealthGossip: Sendable {
     private var updates = Queue<ActorID>()
     private var nextSend = Instant.zero
     private var isSendScheduled = false
+    /// This node's queued report is its first of an incarnation. Members that have declared it down wait for that one.
+    private var hasReturned = false
     private(set) var evidenceChanges = EvidenceChanges()
     /// A mutant of the simulator.
     var ignoresRelayedEvidence = false
@@ -174,6 +176,7 @@ struct HealthGossip: Sendable {
     }
 
     private mutating func replaceOwnReport(with report: EncodedHealthReport, now: Instant, generation: UInt64) {
+        if let old = entries[actor]?.report.health.checks, old.incarnation != report.health.checks?.incarnation { hasReturned = true }
         var stamp = max(floor, entries[actor]?.stamp ?? .zero)
         // A random first serial keeps a generation that is used twice, as after a restore, from publishing two reports with the same stamp.
         if stamp.generation < generation { stamp = HealthStamp(generation: generation, serial: random.below(UInt64(8_192))) }
@@ -296,7 +299,8 @@ struct HealthGossip: Sendable {
         if !updates.isEmpty, now >= nextSend {
             nextSend = now + Self.updatePause
             let batch = takeUpdates(now: now)
-            let urgent = batch.filter { $0.item.report.health.checks?.isUrgent == true }
+            let urgent = batch.filter { $0.item.report.health.checks?.isUrgent == true || hasReturned && $0.item.actor == actor }
+            if batch.contains(where: { $0.item.actor == actor }) { hasReturned = false }
             for (neighbour, isInTree) in neighbours(context) {
                 let items = (isInTree ? batch : urgent).filter { $0.informant != neighbour.actor }.map(\.item)
                 if !items.isEmpty { send(.updates(items), to: neighbour.address, context: context, into: &effects) }

@@ -46,7 +46,7 @@ struct BuiltInSession: Sendable {
     private(set) var content = HeldChunks()
     /// The versions that wrote both built-in and other tables. They are left to the ordinary sessions.
     private(set) var mixed = VersionSets()
-    /// The chunks without a body: those of the mixed versions, and the reduced ones that say what their versions need of those.
+    /// The chunks without a body: the names of the mixed versions, and reduced chunks that say which of those names their versions need.
     private(set) var names: [Chunk] = []
     /// The current round has left out cells, which the versions that the server has gained since may have overwritten.
     private var omitsCells = true
@@ -96,15 +96,17 @@ struct BuiltInSession: Sendable {
 
     /// The reduced versions that may need a mixed one which is not applied.
     func dependent(_ ledger: VersionLedger) -> VersionSets {
-        var (missing, dependent) = (Set<MixedVersionName>(), VersionSets())
-        for name in names where name.ties != .reduced && !ledger.isComplete(name.id.actor, name.id.version) {
-            missing.formUnion([.any, .written(name.timestamp)] + (name.ties == .shared ? [.anyWithDeletion] : []))
-        }
-        func waits(_ name: Chunk) -> Bool { name.ties == .reduced && missing.contains(MixedVersionName(name.timestamp)) }
-        // A version that waits may have deleted rows too.
-        if names.contains(where: waits) { missing.insert(.anyWithDeletion) }
-        for name in names where waits(name) {
-            dependent.insert(IntervalSet(name.id.versions), of: name.id.actor)
+        let unapplied = names.filter { $0.ties != .reduced && !ledger.isComplete($0.id.actor, $0.id.version) }
+        var (missing, dependent, count) = (Set(unapplied.map { MixedVersionName($0.timestamp) }), VersionSets(), 0)
+        // A version that waits may have overwritten or deleted rows too. Each further round follows a further table.
+        while missing.count > count {
+            count = missing.count
+            for name in names where name.ties == .reduced && missing.contains(MixedVersionName(name.timestamp)) {
+                dependent.insert(IntervalSet(name.id.versions), of: name.id.actor)
+            }
+            for chunk in content.chunks where dependent.contains(chunk.id) {
+                missing.formUnion(BuiltInTableNames.places(in: chunk.body).flatMap { [.write(table: $0), .deletion(table: $0)] })
+            }
         }
         return dependent
     }

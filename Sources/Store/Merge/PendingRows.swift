@@ -19,8 +19,13 @@ struct PendingRows {
     private var revision: UInt64?
     /// The versions that may have been deferred since, and are read when they are needed.
     private var unread = VersionSets()
-    /// Some rows did not fit within `WaitingUpdates.limit`.
-    private(set) var isIncomplete = false
+    /// The withheld and refused versions, and those of them whose rows did not fit within `WaitingUpdates.limit`.
+    private var unstored = VersionSets()
+    private var unlisted = VersionSets()
+    /// The rows of some deferred version did not fit.
+    private var lacksDeferredRows = false
+
+    var isIncomplete: Bool { lacksDeferredRows || !unlisted.isEmpty }
 
     /// A hash of a row that stays the same when its table is rebuilt or renamed.
     static func hash(_ key: [UInt8], in table: Table) -> UInt64 {
@@ -35,7 +40,12 @@ struct PendingRows {
     }
 
     mutating func note(_ chunk: Chunk, isStored: Bool = false, _ replica: ReplicaState) {
-        guard !isIncomplete, let changeset = try? ChangesetCodec.decode(chunk.body) else { return }
+        if !isStored { unstored.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
+        guard writers.count < WaitingUpdates.limit else {
+            if isStored { lacksDeferredRows = true } else { unlisted.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
+            return
+        }
+        guard let changeset = try? ChangesetCodec.decode(chunk.body) else { return }
         let writer = Writer(version: ActorVersion(chunk.id.actor, chunk.id.version), timestamp: chunk.timestamp, isStored: isStored)
         let tables = changeset.tables.map { described -> (table: Table, order: KeyOrder?)? in
             guard let table = replica.catalog.table(onWire: described.name) else { return nil }
@@ -47,7 +57,6 @@ struct PendingRows {
             if let known = writers[hash], known.timestamp < chunk.timestamp, isPending(known, replica) { continue }
             writers[hash] = writer
         }
-        isIncomplete = writers.count >= WaitingUpdates.limit
     }
 
     /// When the earliest pending version that writes this incarnation of the row was committed.
@@ -68,23 +77,30 @@ struct PendingRows {
     /// Call before deferred versions are merged that did not fit the schema or the pauses before.
     mutating func invalidate() { (revision, unread) = (nil, VersionSets()) }
 
-    /// Withheld versions whose rows did not fit must not wait for themselves when they are offered again.
-    mutating func willMerge(_ chunks: [Chunk], _ replica: ReplicaState) {
-        guard isIncomplete else { return }
-        let offered = Set(chunks.map { ActorVersion($0.id.actor, $0.id.version) })
-        if writers.values.contains(where: { !$0.isStored && offered.contains($0.version) }) { prune(keepsUnstored: false, replica) }
+    /// Forgets the withheld and refused versions that are offered again, or they would wait for each other. Returns whether there are any.
+    mutating func willMerge(_ chunks: [Chunk], _ replica: ReplicaState) -> Bool {
+        guard !unstored.isEmpty else { return false }
+        var rest = replica.ledger.unapplied(among: unstored)
+        let offered = chunks.filter { rest.contains($0.id) }
+        for chunk in offered { rest.remove(chunk.id.versions, of: chunk.id.actor) }
+        if !rest.covers(unstored) { keep(unstored: rest, replica) }
+        return !offered.isEmpty
     }
 
     /// - Parameter keepsUnstored: withheld and refused versions can still arrive.
     mutating func prune(keepsUnstored: Bool, _ replica: ReplicaState) {
-        guard !writers.isEmpty else { return }
-        // A version that is given up may have taken the place of a deferred one.
-        if !keepsUnstored, writers.values.contains(where: { !$0.isStored }) { invalidate() }
-        writers = writers.filter { (keepsUnstored || $0.value.isStored) && isPending($0.value, replica) }
-        if isIncomplete, !keepsUnstored, writers.count < WaitingUpdates.limit {
-            isIncomplete = false
-            invalidate()
+        keep(unstored: keepsUnstored ? replica.ledger.unapplied(among: unstored) : VersionSets(), replica)
+    }
+
+    private mutating func keep(unstored kept: VersionSets, _ replica: ReplicaState) {
+        let count = writers.count
+        writers = writers.filter { _, writer in
+            writer.isStored ? isPending(writer, replica) : kept[writer.version.actor]?.contains(writer.version.version) == true
         }
+        // A version that is forgotten may have taken the place of a deferred one.
+        if writers.count < count, lacksDeferredRows || !kept.covers(unstored) { invalidate() }
+        for (actor, versions) in unlisted { unlisted.remove(kept.lacking(versions, of: actor), of: actor) }
+        unstored = kept
     }
 
     private func isPending(_ writer: Writer, _ replica: ReplicaState) -> Bool {
@@ -93,11 +109,10 @@ struct PendingRows {
 
     private mutating func readDeferred(_ replica: ReplicaState) throws(StoreError) {
         writers = writers.filter { !$0.value.isStored && isPending($0.value, replica) }
-        let hasLostRows = isIncomplete && !writers.isEmpty
-        isIncomplete = false
+        lacksDeferredRows = false
         let deferred = try replica.connection.prepareUncached("SELECT site, version FROM __patina_waiting")
         while try deferred.step() { try read(site: Int(deferred.integer(0)), version: deferred.unsigned(1), replica) }
-        (isIncomplete, revision, unread) = (isIncomplete || hasLostRows, replica.schemaRevision, VersionSets())
+        (revision, unread) = (replica.schemaRevision, VersionSets())
     }
 
     /// A version that fits the schema by now is left out, because it is about to be merged.

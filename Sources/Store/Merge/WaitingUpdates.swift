@@ -68,7 +68,9 @@ final class WaitingUpdates {
         }
         // Updates may have overwritten all of the insert.
         guard columns.count < table.columns.count else { return false }
-        guard replica.catalog.held.waiting < Self.limit, replica.catalog.held.waitingBytes < Self.byteLimit else {
+        // The application's tables cannot use up the room of the built-in ones.
+        let factor = BuiltInTableNames.all.contains(table.name) ? 2 : 1
+        guard replica.catalog.held.waiting < factor * Self.limit, replica.catalog.held.waitingBytes < factor * Self.byteLimit else {
             tooLarge = tooLarge.suffix(Self.tooLargeLimit) + [version]
             throw overflow(in: table)
         }

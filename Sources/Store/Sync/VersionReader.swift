@@ -203,8 +203,8 @@ struct VersionReader {
                 }
                 if !rest.isEmpty { return rest + wants(actor, low, below: version) }
             } else {
-                let hasDeleted = try answer.builtIns?.mayHaveDeleted(stored) != false
-                answer.chunks.append(Chunk(id: name, timestamp: stored.timestamp, body: [], ties: hasDeleted ? .shared : .none))
+                let names = try answer.builtIns?.names(ofMixed: stored) ?? []
+                answer.chunks += names.map { Chunk(id: name, timestamp: $0.timestamp, body: []) }
             }
         }
         return []

@@ -82,17 +82,17 @@ import Testing
     @Test("built-in tables: only the reduced versions that the server names wait for such a transaction", arguments: [false, true])
     func dependent(isNeeded: Bool) throws {
         let (harness, _) = try delayed(peers: [.builtInsFirst, .builtInDependencies])
-        func name(_ version: UInt64, needs need: MixedVersionName) -> Chunk {
-            Chunk(id: Self.chunk(version, .reduced).id, timestamp: need.timestamp, body: [], ties: .reduced)
+        func name(_ version: UInt64, _ name: MixedVersionName, _ ties: ChunkTies = .reduced) -> SyncFrame {
+            .chunk(Chunk(id: Self.chunk(version, ties).id, timestamp: name.timestamp, body: [], ties: ties))
         }
         let id = try #require(harness.opened.first?.id)
         harness.receive(id, .state(Self.state(upTo: 5_000)), isFirst: true)
-        let need = isNeeded ? MixedVersionName.any : .written(HybridTimestamp(ntp64: 123_456_789))
         harness.receive(
-            id, .chunk(Self.chunk(9, .none, body: [])), .chunk(Self.chunk(8, .shared)), .chunk(Self.chunk(7, .reduced)),
-            .chunk(name(7, needs: need)), .chunk(Self.chunk(6, .reduced)), .chunk(name(6, needs: .anyWithDeletion)), .end(remaining: []))
-        // Version 7 may have deleted a row of version 6.
-        #expect(harness.together.map { $0.chunks.map(\.id.version) } == [isNeeded ? [8] : [8, 7, 6]])
+            id, name(9, .write(table: isNeeded ? 0 : 2), .none), .chunk(Self.chunk(8, .shared)), .chunk(Self.chunk(7, .reduced)),
+            name(7, .write(table: 0)), .chunk(Self.chunk(6, .reduced)), name(6, .deletion(table: 0)), .chunk(Self.chunk(5, .reduced)),
+            name(5, .deletion(table: 5)), .end(remaining: []))
+        // Version 7 may have deleted a row of version 6, but none in the table of version 5.
+        #expect(harness.together.map { $0.chunks.map(\.id.version) } == [isNeeded ? [8, 5] : [8, 7, 6, 5]])
     }
 
     @Test("built-in tables: a chunk that was not requested ends the session, and nothing of it is stored")

@@ -55,12 +55,18 @@ final class AvailabilityChecker {
     func beginsWriting(at host: SimulatedHost) {
         guard let required = watches[host.index].required else { return }
         let isEarly = findings.clock.now - host.upSince < min(host.settings.availability.writeDelay, WriteDelay.aloneTimeout)
-        guard findings.count(.firstWrites, isInForce: isEarly && !mayHoldBack(since: findings.history[host].holdsTablesAt)),
+        let heldAt = max(pausedAt(host), findings.history[host].rolloutAt)
+        guard findings.count(.firstWrites, isInForce: isEarly && !mayHoldBack(since: heldAt)),
             let missing = missing(of: required, at: host)
         else {
             return
         }
         findings.violated(.firstWrites, "node:\(host.index) writes without \(missing), which all others had")
+    }
+
+    /// A partition may keep the end of a pause from the host.
+    private func pausedAt(_ host: SimulatedHost) -> Instant {
+        host.process?.store?.isPausing == true ? findings.clock.now : findings.history[host].pausedTableAt
     }
 
     /// Whether expired tombstones, or a fault that was in force at this time, may keep a host from applying transactions.
@@ -96,9 +102,7 @@ final class AvailabilityChecker {
         watches[host.index].isIsolated = availability.isIsolated
         guard availability.isReady, let required = watches[host.index].required.take() else { return }
         findings.outcome.readyProcesses += 1
-        // A partition may keep the end of a pause from the host.
-        let pausedAt = host.process?.store?.isPausing == true ? findings.clock.now : findings.history[host].pausedTableAt
-        guard findings.count(.readiness, isInForce: !mayHoldBack(since: pausedAt)),
+        guard findings.count(.readiness, isInForce: !mayHoldBack(since: pausedAt(host))),
             let missing = missing(of: required, at: host)
         else { return }
         findings.violated(.readiness, "node:\(host.index) is ready without \(missing), which all others had")

@@ -99,7 +99,7 @@ struct PendingRows {
         }
         // A version that is forgotten may have taken the place of a deferred one.
         if writers.count < count, lacksDeferredRows || !kept.covers(unstored) { invalidate() }
-        for (actor, versions) in unlisted { unlisted.remove(kept.lacking(versions, of: actor), of: actor) }
+        for (actor, versions) in unlisted { unlisted.remove(versions.subtracting(kept[actor] ?? IntervalSet()), of: actor) }
         unstored = kept
     }
 

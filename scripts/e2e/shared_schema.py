@@ -453,7 +453,7 @@ def test_move_from_files(workspace: Workspace) -> None:
 
 
 def test_joining_hosts_inherit_the_mode(workspace: Workspace) -> None:
-    """`init cluster --shared-schema` reaches hosts that join with a token or an invitation. A host that has not synced refuses DDL."""
+    """The choices of `init cluster` reach hosts that join with a token or an invitation. A host that has not synced refuses DDL."""
     first, second, third = (join_tokens.JoiningAgent(workspace, name) for name in ("first", "second", "third"))
     first.cli("init", "cluster", first.address, "--shared-schema", *first.init_options)
     third.init_join(first.output("init", "invite", f"127.0.0.1:{third.gossip_port}").encode()).check_returncode()
@@ -466,6 +466,15 @@ def test_joining_hosts_inherit_the_mode(workspace: Workspace) -> None:
     second.start()
     for host in (second, third):
         wait_until(lambda host=host: "hello" in host.output("query", "SELECT * FROM notes"), 40, "a new host has the row", pause=0.1)
+    drop = ["ALTER TABLE notes DROP COLUMN text"]
+    for absent, hosts in ((first, [second, third]), (third, [first])):
+        absent.terminate()
+        for host in hosts:
+            wait_until(lambda host=host: "all-hosts" in host.client().transact(drop).text, 40, f"{host.name} refuses a migration", 0.2)
+        if absent is first:
+            first.start()
+    forced = first.client().request("POST", "/v1/transactions?migration=force", json.dumps(drop))
+    check(forced.status == 200 and "went ahead without" in forced.text, f"the forced migration: {forced.text}")
 
 
 @nightly

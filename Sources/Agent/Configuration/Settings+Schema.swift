@@ -33,8 +33,8 @@ extension Settings {
         },
         Setting(
             "db.migrations", ours: true, "\"reachable-hosts\"",
-            "which hosts must hold their writes for a [migration](../guides/migrations.md) on this host. With `\"all-hosts\"`, it is "
-                + "refused while one cannot be reached"
+            "with `\"all-hosts\"`, a [migration](../guides/migrations.md) is refused while a permanent host cannot be reached. "
+                + "`patina init cluster` sets that, and joining hosts inherit it"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let choice: MigrationChoice = try reader.choice(key) { new.database.migrationsRequireAllHosts = choice == .allHosts }
         },

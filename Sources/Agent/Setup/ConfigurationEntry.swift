@@ -14,7 +14,7 @@ package struct ConfigurationEntry: Hashable, Sendable {
             "api.require_token",
         ] + ofSchema
     /// The settings of the shared schema, which an invitation carries too.
-    static let ofSchema = ["db.schema", "db.constraints", "db.drop_retention"]
+    static let ofSchema = ["db.schema", "db.constraints", "db.drop_retention", "db.migrations"]
     /// Agents ignore each other unless these are equal, so they replace what a joining host had.
     static let identifying = ["gossip.cluster_id", "gossip.member_id"]
 

@@ -75,7 +75,7 @@ package struct HostSetup {
         let ca = try Certificates.makeCA()
         let root = try Certificates.Signer(ca, of: .init(certificate: Certificates.caCertificateFile, key: caKeyFile))
         let member = try Certificates.makeMember(at: address, names: host.names + names, by: root)
-        var extras = Extras(caKey: ca.key)
+        var extras = Extras(caKey: ca.key, settings: [ConfigurationEntry("db.migrations", text: "all-hosts")])
         extras.writeState = { configuration, account, files in
             let signer = try CertificateStore.firstSigner(
                 root: root, member: member.certificate, host: configuration.gossip.knownName, address: address, lifetime: lifetime,

@@ -76,9 +76,7 @@ extension Invitation {
             member: try Certificates.makeMember(
                 at: address, names: host.names + names + kept.filter { HostAndPort($0) != nil }, by: signer),
             caCertificates: pemBlocks("CERTIFICATE", in: text).flatMap { $0 })
-        if configuration.database.isSchemaShared {
-            settings = ConfigurationEntry.shared(by: configuration, cluster: 0).filter { ConfigurationEntry.ofSchema.contains($0.key) }
-        }
+        settings = ConfigurationEntry.shared(by: configuration, cluster: 0).filter { ConfigurationEntry.ofSchema.contains($0.key) }
         if let problem = validity?.dateProblem(at: time(nil)) {
             throw SetupError("an invitation from \(ca) cannot work, because \(problem)")
         }

@@ -51,6 +51,7 @@ struct SharedSchemaDriver {
         let (runner, lease) = (DDLRunner(replica), MigrationLease(replica: replica))
         guard replica.shared.hasTransaction || replica.shared.client?.isMigration == true || statements.contains(where: DDLRunner.isDDL)
         else {
+            if case let gaps = replica.shared.gate.current, !gaps.isEmpty { for statement in statements { try gaps.admit(statement) } }
             let results = try store.statementRunner.run(statements, willRun, &returned)
             try lease.didRun()
             for statement in statements { replica.shared.client?.note(statement.sql) }
@@ -72,6 +73,7 @@ struct SharedSchemaDriver {
             }
             try lease.willRun(statement)
             let notices = try runner.prepare(for: statement)
+            try DefinitionGaps(replica: replica).admit(statement)
             if context.isVisibleSchemaStale || revision != replica.schemaRevision, context.visible != nil,
                 let rights = context.bearer?.rights
             {

@@ -37,7 +37,7 @@ extension Store {
     package func schemaInForce() throws(StoreError) -> DeclaredSchema { try describer().inForce().schema }
 
     /// Like `schemaInForce`, but with the tables in the order in which this node created them. Tables that it does not replicate are last.
-    /// A table whose rebuild the open transaction has postponed already has its new definition, because every statement would see that.
+    /// A table that waits for a rebuild already has its new definition, if no statement can see the old one.
     package func schemaInCreationOrder() throws(StoreError) -> DeclaredSchema { try describer().inCreationOrder() }
 
     /// A hash of the visible replicated tables without the built-in ones, and 0 if there are none. It is equal on two nodes with the same

@@ -239,7 +239,7 @@ public final class Store: TransactionOwner {
         try shareMemory()
         return ReaderSource(
             location: location, options: options, epoch: replica.schemaEpoch, notes: replica.unwritten.notes,
-            activity: replica.tally?.activity, alarm: indexAlarm)
+            activity: replica.tally?.activity, alarm: indexAlarm, definitions: replica.shared.gate)
     }
 
     /// Ends this connection's exclusive use of an in-memory database.
@@ -377,9 +377,8 @@ public final class Store: TransactionOwner {
     }
 
     func commitWriting() throws(StoreError) {
-        if replica.hasNewSchema {
-            replica.tally?.noteReload(schemaVersion: catalog.schemaVersion, isMigration: replica.shared.hasTransaction)
-        }
+        if replica.shared.isActive { try DefinitionGaps(replica: replica).publish(isCommitting: true) }
+        if replica.hasNewSchema { replica.tally?.noteReload(migrations: replica.shared.migrations) }
         if context.recorder?.hasForeignChanges == true { replica.tally?.isIncomplete = true }
         replica.tally?.activity.willCommit(schemaRevision: replica.schemaRevision)
         try commitAndPublish()

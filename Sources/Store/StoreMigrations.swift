@@ -50,19 +50,17 @@ package struct StoreMigrations {
     /// It holds only the tables that the migration has used.
     package var isHoldFinal: Bool { replica.shared.isHoldFinal }
 
-    /// Changes whenever `pendingVersions` may have. It is 0 while there are none.
-    package var pendingRevision: UInt64 {
-        guard replica.shared.isDue || !replica.shared.rebuilding.isEmpty else { return 0 }
-        return (replica.schemaRevision &+ replica.clusterRecordRevision) << 16 &+ UInt64(replica.shared.failures.sortedKeys.count) &+ 1
-    }
-
-    /// The versions that define a column which waits for an online rebuild.
-    package func pendingVersions() throws(StoreError) -> VersionSets {
-        guard pendingRevision != 0 else { return VersionSets() }
+    /// From now on, a client's statement fails if it would notice that a table differs from its declaration. The engine runs it again
+    /// after `StoreError.rebuildPending`, and checks its readers' statements with the same `gate`. Call it after each transaction.
+    package func guardDefinitions() throws(StoreError) {
+        replica.shared.guardsDefinitions = true
+        guard replica.shared.isActive else { return }
         try store.checkUsable()
         try store.refreshStaleMemory()
-        return try PendingColumns(replica: replica).versions()
+        try DefinitionGaps(replica: replica).publish(isCommitting: false)
     }
+
+    package var gate: DefinitionGate { replica.shared.gate }
 
     /// Refuses the clients' writes to these tables from now on, and to no others. Until the hold is final, DDL is refused too.
     package func hold(tables ids: [String], isFinal: Bool = true) {

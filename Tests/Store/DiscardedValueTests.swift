@@ -169,22 +169,6 @@ import Testing
         #expect(try a.text("SELECT name FROM users") == ["user 1", "user 2", "user 3"])
     }
 
-    @Test(
-        "migrations: a version is pending until queries see its DDL",
-        arguments: ["ADD at DEFAULT CURRENT_TIMESTAMP", "ALTER cents TYPE TEXT", "DROP name"])
-    func pendingVersions(action: String) throws {
-        let cluster = try Cluster("pending-\(action.count)", rows: 60)
-        let (a, b) = (cluster.a, cluster.b)
-        let outcomes = try ["CREATE INDEX i ON users (id, cents)", "ALTER TABLE users \(action)", "DELETE FROM users WHERE id = 1"].map {
-            try a.run($0)
-        }
-        b.take(outcomes.flatMap(\.chunks))
-        let pending = try #require(b.migrations.pendingVersions()[a.actor])
-        #expect(outcomes.compactMap(\.version).map { pending.contains($0) } == [false, true, false])
-        try b.finishUpkeep()
-        #expect(try b.migrations.pendingVersions().isEmpty)
-    }
-
     @Test("unseen writes: a peer's records that are cut off or have extreme numbers do no harm")
     func malformedRecords() throws {
         let cluster = try Cluster("malformed")

@@ -11,6 +11,8 @@ package final class SchemaController: Controller {
     /// The most failures that are remembered as logged.
     private static let loggedLimit = 1_000
     private static let retryDelay = Duration.seconds(10)
+    /// A rebuild for which statements have waited this long is a health problem, because they are about to fail.
+    private static let waitReportTime = Duration.seconds(30)
 
     /// Nil until the writer's first turn.
     package internal(set) var summary: SchemaSummary?
@@ -27,6 +29,8 @@ package final class SchemaController: Controller {
     /// Why the files could not be applied, or the schema could not be seeded.
     private var failure: Symptom?
     private var seedWaitsSince = Instant.zero
+    /// Since when statements have had to wait for the rebuild of each table, by name.
+    private var waitsSince: BytewiseDictionary<Instant> = [:]
     /// The last value of `Store.isBehindPeers`.
     private var isBehind = false
     /// The last value of `Store.migrations.support`.
@@ -75,6 +79,7 @@ package final class SchemaController: Controller {
         }
         // A table is queued again for each retry, which should not repeat the message.
         loggedFailures = new.isChanging ? (loggedFailures + unlogged).suffix(Self.loggedLimit) : failed
+        waitsSince = BytewiseDictionary(new.gaps.filter { $0.cause == .rebuild }.map { ($0.table, waitsSince[$0.table] ?? context.now) })
         context.emit(.report)
     }
 
@@ -167,6 +172,8 @@ package final class SchemaController: Controller {
             }
         }
         var symptoms = Symptom.limited(failed, more: "more tables with a failed schema change") + (failure.map { [$0] } ?? [])
+        symptoms += Symptom.limited(
+            summary.gaps.compactMap { symptom(of: $0, at: context.now) }, more: "more tables that refuse statements")
         if summary.isShared, !isEnabled {
             let text = "the cluster's schema is shared, so this host ignores its schema files, and no host accepts DDL: set db.schema = "
             symptoms.append(Symptom(.unapplied, text + "\"shared\" here and restart the agent", about: "schema mode"))
@@ -194,6 +201,23 @@ package final class SchemaController: Controller {
             symptoms.append(Symptom(.unapplied, text + "see `patina schema status`", about: Symptom.undeclaredSubject))
         }
         return symptoms
+    }
+
+    private func symptom(of gap: DefinitionGap, at now: Instant) -> Symptom? {
+        switch gap.cause {
+        case .outdatedExpression(let object):
+            let text =
+                "\(object) of table \(gap.table) was created for another type of a column, so inserts and updates of that table are "
+                + "refused: drop it, and create it again"
+            return Symptom(.unapplied, text, about: "expression \(gap.table)")
+        case .rebuild where now - (waitsSince[gap.table] ?? now) >= Self.waitReportTime:
+            let text =
+                "table \(gap.table) is still being rebuilt, so statements that need its new definition wait and may fail: "
+                + "`patina schema status` shows the progress"
+            return Symptom(.unapplied, text, about: "rebuild \(gap.table)")
+        // A failed change has a symptom of its own.
+        case .rebuild, .failedRebuild: return nil
+        }
     }
 }
 

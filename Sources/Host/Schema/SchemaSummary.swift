@@ -9,6 +9,8 @@ package struct SchemaSummary: Equatable, Sendable {
     /// `SharedSchemaStatus.undeclared`
     var undeclared: [String] = []
     var unseen: [UnseenWriteSummary] = []
+    /// The tables for which some statements wait or are refused.
+    var gaps: [DefinitionGap] = []
     var health = SchemaHealth()
     /// The IDs of `SchemaHistory.purgedReverts`.
     var purgedReverts: [String] = []
@@ -58,6 +60,7 @@ package struct SchemaSummaryReader: Sendable {
         guard summary.isShared else { return summary }
         let status = try store.sharedSchemaStatus()
         (summary.pending, summary.undeclared, summary.unseen) = (status.pending, status.undeclared, status.unseen)
+        summary.gaps = store.migrations.gate.current
         summary.isNearLimit = status.usedPercent >= SchemaSummary.warnedPercent
         summary.firstExpiry = status.dropped.filter { $0.column == nil }.map(\.expiresAt).min()
         let known = Set(history.map(\.id))

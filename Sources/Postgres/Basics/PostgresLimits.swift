@@ -35,6 +35,8 @@ enum PostgresLimits {
     static let savepoints = 1_000
     /// How long a transaction waits for the writer or for a snapshot, unless `lock_timeout` or twice the lease timeout is longer.
     static let transactionWait = Duration.seconds(120)
+    /// How long the first statement of a transaction block waits for a table's rebuild, and the pauses between its attempts.
+    static let (rebuildWait, rebuildPauses) = (Duration.seconds(35), Duration.milliseconds(20)...Duration.milliseconds(250))
     /// How often a statement is planned while the schema keeps changing. A write holds the writer for the last time, which then succeeds.
     static let planningAttempts = 3
     /// The names that a snapshot remembers having read.

@@ -17,10 +17,14 @@ extension PostgresSession {
             shared.statistics.utilities.add(1, ordering: .relaxed)
             outcome = try runUtility(entry, in: portal)
         case (.definition(let entry), _):
-            outcome = try restartingForMigrations { try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) } }
+            outcome = try waitingForRebuilds {
+                try restartingForMigrations { try PostgresError.refusingUnvalidatedRows(of: entry.node) { try define(entry) } }
+            }
         case (_, let plan?) where plan.writes:
-            outcome = try restartingForMigrations { try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll) }
-        case (_, let plan?): outcome = try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll)
+            outcome = try waitingForRebuilds {
+                try restartingForMigrations { try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll) }
+            }
+        case (_, let plan?): outcome = try waitingForRebuilds { try run(plan, portal.parameters, formats: formats, sendsAll: sendsAll) }
         case (_, nil): outcome = .done("")
         }
         portal.outcome = outcome
@@ -41,7 +45,7 @@ extension PostgresSession {
             shared.statistics.reads.add(1, ordering: .relaxed)
             let encoder = output.isLatin1 ? nil : formats.flatMap(plan.encoder)
             let rows = try read(statement, plan, encoder: sendsAll ? encoder : nil)
-            if let assumption = rows.immediateFailure as? PlanAssumption { throw assumption }
+            if let failure = rows.immediateFailure, failure is PlanAssumption || failure as? StoreError == .rebuildPending { throw failure }
             (rows.convert, rows.encoder) = (plan.conversion(context), encoder)
             return StatementOutcome(tag: plan.tag, rows: rows)
         }

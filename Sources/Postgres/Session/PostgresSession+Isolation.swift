@@ -1,3 +1,4 @@
+import Glibc
 import PatinaAccess
 import PatinaCore
 import PatinaIO
@@ -71,6 +72,27 @@ extension PostgresSession {
                 sequences.discardChanges(after: sequenceChanges)
                 transaction.restartCause = error
                 try takeWriter()
+            }
+        }
+    }
+
+    /// Runs a statement. A rebuild cannot finish while the session holds the writer, and a snapshot would not show its result. The first
+    /// statement to take either therefore gives it up and starts again. Without them, a statement waits in the runtime.
+    @inline(__always)
+    func waitingForRebuilds(_ statement: () throws -> StatementOutcome) throws -> StatementOutcome {
+        guard transaction.handle == nil else { return try statement() }
+        let sequenceChanges = sequences.changeCount
+        var waited = Duration.zero
+        while true {
+            do { return try statement() } catch let error as StoreError where error == .rebuildPending {
+                guard transaction.handle != nil, waited < PostgresLimits.rebuildWait else { throw error }
+                releaseHandle()
+                sequences.discardChanges(after: sequenceChanges)
+                for index in transaction.savepoints.indices { transaction.savepoints[index].isInLease = false }
+                let pause = min(max(waited / 4, PostgresLimits.rebuildPauses.lowerBound), PostgresLimits.rebuildPauses.upperBound)
+                usleep(UInt32(pause.nanoseconds / 1_000))
+                waited += pause
+                try control.checkInterruption()
             }
         }
     }

@@ -12,6 +12,7 @@ package enum StoredExpressions {
 
     /// A program calls this before it opens a database, whether or not it serves the port.
     package static func provide() {
+        OutdatedExpression.provide { $0.outdatedExpressions }
         ExpressionFunctions.provide { definition, values throws(StoreError) in
             do {
                 return .success(try withEvaluator { try $0.evaluate(definition, values) })

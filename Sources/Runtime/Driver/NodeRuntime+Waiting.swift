@@ -35,7 +35,7 @@ extension NodeRuntime {
         let isHere = await promise.wait(atMost: position.nodes.isEmpty ? timeout : max(deadline - .now, .zero)) ?? false
         // Completing the promise marks the wait as abandoned.
         promise.complete(false)
-        return isHere ? await writer.pendingVersions.wait(for: versions, until: deadline) : false
+        return isHere
     }
 
     private func versions(appliedBy member: ActorID, until deadline: Instant) async -> VersionSets? {

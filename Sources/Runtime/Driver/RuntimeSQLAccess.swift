@@ -1,5 +1,6 @@
 import PatinaAccess
 import PatinaFeeds
+import PatinaIO
 import PatinaProtocol
 import PatinaStore
 import PatinaTracing
@@ -47,7 +48,22 @@ struct RuntimeSQLAccess: SQLAccess {
     }
 
     func subscribe(_ request: SubscriptionRequest, into sink: any SubscriptionSink) -> @Sendable () -> Void {
-        node.subscriptions.subscribe(request, by: bearer, into: sink)
+        let definitions = node.readers.source.definitions
+        guard case .query(let statement) = request.target, definitions.current.refusal(of: statement) != nil else {
+            return node.subscriptions.subscribe(request, by: bearer, into: sink)
+        }
+        let start = Task { () -> @Sendable () -> Void in
+            await node.readers.waitForRebuilds(of: statement, until: .now + ReaderPool.rebuildWait)
+            guard let error = definitions.current.refusal(of: statement) else {
+                return node.subscriptions.subscribe(request, by: bearer, into: sink)
+            }
+            sink.refuse(.overloaded(error.description))
+            return {}
+        }
+        return {
+            start.cancel()
+            Task { await start.value() }
+        }
     }
 
     func subscribe(toTable table: String, into sink: any TableSink) -> @Sendable () -> Void {

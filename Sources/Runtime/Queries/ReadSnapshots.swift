@@ -82,10 +82,10 @@ private struct ReadSnapshot {
         do throws(StoreError) {
             let connection = try ReaderConnection(readers.source, watchdog: readers.watchdog)
             defer { connection.close(readers.watchdog) }
-            let snapshot = try hold(connection, readers.source.activity, schemas)
+            let endSnapshot = try hold(connection, readers.source.activity, schemas)
             defer {
                 for query in suspended { finish(query, mailbox.abortion ?? .interrupted) }
-                withExtendedLifetime(snapshot) {}
+                endSnapshot()
             }
             try serve(connection)
         } catch {
@@ -95,15 +95,18 @@ private struct ReadSnapshot {
 
     /// Takes a snapshot during which the schema did not change, and publishes that schema.
     private func hold(_ connection: ReaderConnection, _ activity: TableActivity?, _ schemas: SchemaPublisher) throws(StoreError)
-        -> AnyObject
+        -> () -> Void
     {
         for _ in 0..<Self.attempts {
             let schema = schemas.current
             mailbox.publish(activity?.counts)
-            let snapshot = try connection.reader.holdSnapshot()
-            guard try schemas.awaitRevision(of: activity) == schema.revision else { continue }
+            let end = try connection.beginSnapshot()
+            var isCurrent = false
+            defer { if !isCurrent { end() } }
+            isCurrent = try schemas.awaitRevision(of: activity) == schema.revision
+            guard isCurrent else { continue }
             mailbox.publish(schema)
-            return snapshot
+            return end
         }
         throw .outdatedPlan
     }
@@ -155,8 +158,7 @@ private struct ReadSnapshot {
         let reader = connection.reader
         let rows = try QueryMemory.counted { () throws(StoreError) in
             try reader.interrupter.watching { () throws(StoreError) in
-                let cursor =
-                    if let bearer = mailbox.bearer { try reader.prepare(statement, by: bearer) } else { try reader.prepare(statement) }
+                let cursor = try connection.prepare(statement, by: mailbox.bearer)
                 var (rows, bytes) = (ReturnedRows(columns: cursor.columns, rows: []), 0)
                 while let row = try cursor.next() {
                     bytes += row.reduce(0) { $0 + 16 + $1.contentBytes }

@@ -205,11 +205,13 @@ extension ReaderPool {
         query.connection?.gate.leave()
         let connection = query.finish()
         ending()
-        query.sink.close(failure)
+        let isParked = failure == .rebuildPending && reserveParking(for: query)
+        if !isParked { query.sink.close(failure) }
         giveBack(connection, keeping: query.hasCallerThread ? callerLimit : Self.keptConnections) { state in
-            query.place = .ended
+            query.place = isParked ? .waiting : .ended
             state.open.removeAll { $0 === query }
         }
+        if isParked { park(query) }
     }
 
     /// A query that ran out of files, memory or disk space must not stop the agent. The writer finds out whether the disk is sound.

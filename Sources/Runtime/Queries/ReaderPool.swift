@@ -21,6 +21,8 @@ final class ReaderPool: Sendable {
         var reads = Queue<Read>()
         /// The queries that hold a connection, running or suspended.
         var open: [RunningQuery] = []
+        /// The number of queries that wait for a table's rebuild. They hold no connection.
+        var parked = 0
         var idle: [ReaderConnection] = []
         /// Connections that are open, or being opened.
         var connections = 0

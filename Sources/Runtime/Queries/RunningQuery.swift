@@ -40,6 +40,8 @@ final class RunningQuery: @unchecked Sendable {
     @exclusivity(unchecked) var hasCallerThread = false
     /// If set, the query is only compiled, and this receives its columns.
     @exclusivity(unchecked) var describe: (([DescribedColumn]) -> Void)?
+    /// When it stops waiting for a table's rebuild.
+    var rebuildDeadline: Instant?
     private var cursor: RowCursor?
     @exclusivity(unchecked) private var isBeforeFirstRow = true
     private let firstRow = Mutex(FirstRow.here)
@@ -124,8 +126,7 @@ final class RunningQuery: @unchecked Sendable {
     }
 
     private func open(_ connection: ReaderConnection) throws(StoreError) -> RowCursor {
-        let reader = connection.reader
-        let opened = if let bearer { try reader.prepare(statement, by: bearer) } else { try reader.prepare(statement) }
+        let opened = try connection.prepare(statement, by: bearer)
         cursor = opened
         sink.open(columns: opened.columns)
         return opened
@@ -167,7 +168,7 @@ final class QuerySeries: RowSink, @unchecked Sendable {
     func advance(on connection: ReaderConnection, resume: @escaping @Sendable () -> Void) throws(StoreError) {
         guard let query = state.withLock({ $0.query }) else { return }
         if snapshot == nil {
-            snapshot = (try connection.reader.beginSnapshot(), Relations())
+            snapshot = (try connection.beginSnapshot(), Relations())
             snapshot?.relations = try connection.reader.relations()
         }
         if query.connection == nil, let relations = snapshot?.relations {
@@ -210,10 +211,29 @@ final class QuerySeries: RowSink, @unchecked Sendable {
 final class ReaderConnection: @unchecked Sendable {
     let reader: StoreReader
     let gate: InterruptGate
+    private let definitions: DefinitionGate
+    /// The gaps of its open snapshot, which the end of a rebuild does not close.
+    @exclusivity(unchecked) private var snapshotGaps: [DefinitionGap]?
 
     init(_ source: ReaderSource, watchdog: Watchdog) throws(StoreError) {
-        reader = try source.make()
+        (reader, definitions) = (try source.make(), source.definitions)
         gate = InterruptGate(reader.interrupter, watchdog: watchdog)
+    }
+
+    /// Compiles a client's query.
+    func prepare(_ statement: Statement, by bearer: Bearer?) throws(StoreError) -> RowCursor {
+        try (snapshotGaps ?? definitions.current).admit(statement)
+        return if let bearer { try reader.prepare(statement, by: bearer) } else { try reader.prepare(statement) }
+    }
+
+    /// - Returns: a function that ends the snapshot.
+    func beginSnapshot() throws(StoreError) -> () -> Void {
+        let (before, end) = (definitions.current, try reader.beginSnapshot())
+        snapshotGaps = before + definitions.current
+        return { [self] in
+            snapshotGaps = nil
+            end()
+        }
     }
 
     func close(_ watchdog: Watchdog) {

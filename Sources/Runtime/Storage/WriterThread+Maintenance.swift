@@ -25,7 +25,6 @@ extension WriterThread {
             case .schemaWork:
                 let done = try store.upkeep()
                 hasMore = done.hasMore
-                pendingVersions.publish(store)
                 if !done.update.isEmpty || !done.written.isEmpty { changed?(done) }
             case .task(let task): hasMore = try store.maintain(task)
             }

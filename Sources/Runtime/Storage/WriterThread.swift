@@ -78,7 +78,6 @@ final class WriterThread: Sendable {
     let recordObservers = ClusterRecordObservers()
     let schemas = SchemaPublisher()
     let schemaWatch: SchemaWatch
-    let pendingVersions = PendingVersions()
     let migrations = MigrationLink()
     let bounds: WriterLimits
     private let maintenance: MaintenanceConfiguration
@@ -146,6 +145,7 @@ final class WriterThread: Sendable {
     }
 
     private func describe(_ store: Store) throws(StoreError) -> Opened {
+        try? store.migrations.guardDefinitions()
         var opened = Opened(
             writer: self, database: try OpenedDatabase(store), readers: try store.readers(), damagedLog: store.damagedLog,
             keptFiles: store.keptFiles, problems: store.problems, notes: store.notes)
@@ -169,7 +169,8 @@ final class WriterThread: Sendable {
             if isCheckDue || store.isPausing { handoff.giveBack() }
             migrations.endIfDone(in: store) { state.withLock { $0.queue.hasMigration } }
             recordObservers.publish(store)
-            pendingVersions.publish(store)
+            // After a failed read, the next turn tries again.
+            try? store.migrations.guardDefinitions()
             schemas.publish(store)
             waiting.update(with: store, for: self)
             derived.update(with: store, for: self)

@@ -82,6 +82,9 @@ package final class TableActivity: Sendable {
         if changesTables { epochCommit.store(commitCount, ordering: .relaxed) }
     }
 
+    /// The name of this table is gone or belongs to another one, so its last merge counts for all tables.
+    fileprivate func forget(_ entry: Entry) { epochCommit.max(entry.lastCommit.remote, ordering: .relaxed) }
+
     /// - Parameter now: nanoseconds since 1970. Timestamps in the future are clamped to it, so that they do not hide later writers.
     package func tables(now: Int64) -> [Entry] {
         entries.withLock { entries in
@@ -119,12 +122,14 @@ final class WriteTally {
     @exclusivity(unchecked) var isIncomplete = false
     /// The next commit follows a reload of the catalog, which a rollback causes too.
     @exclusivity(unchecked) private var isReloaded = false
-    private var schemaVersion: Int64?
+    private var migrations: UInt64 = 0
 
     /// Call before a commit that follows a reload of the catalog.
-    func noteReload(schemaVersion version: Int64, isMigration: Bool) {
-        if isMigration || version != schemaVersion { isIncomplete = true }
-        (isReloaded, schemaVersion) = (true, version)
+    ///
+    /// - Parameter count: `StoreMigrations.count`. A merged migration may have changed any table without writing its rows.
+    func noteReload(migrations count: UInt64) {
+        if count != migrations { isIncomplete = true }
+        (isReloaded, migrations) = (true, count)
     }
 
     /// Discards the uncommitted counts.
@@ -215,12 +220,14 @@ final class WriteTally {
     /// - Parameter areReplaced: all rows were replaced.
     func setCatalog(_ catalog: Catalog, areReplaced: Bool = false) {
         // The tables' positions have changed.
+        if current.place >= 0 { isIncomplete = true }
         clear()
         catalogs += 1
         if areReplaced { activity.advanceEpoch() }
         let number = catalogs
         activity.entries.withLock { entries in
             let known = entries
+            for entry in known where catalog.table(named: entry.name)?.id != entry.description.id { activity.forget(entry) }
             let places = BytewiseDictionary(known.indices.map { (known[$0].name, $0) })
             entries = catalog.tables.map { table in
                 guard let place = places[table.name] else {

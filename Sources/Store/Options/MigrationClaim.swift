@@ -111,6 +111,7 @@ extension StoreError {
     /// The same transaction may succeed in a moment.
     package var isMigrationConflict: Bool {
         guard case .busy = self else { return false }
-        return [.otherMigration, .migrationMissedWrites, .migrationTimedOut, .heldByMigration, .needsLease, .leasePending].contains(self)
+        return [.otherMigration, .migrationMissedWrites, .migrationTimedOut, .heldByMigration, .needsLease, .leasePending, .rebuildPending]
+            .contains(self)
     }
 }

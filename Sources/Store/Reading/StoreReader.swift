@@ -10,11 +10,14 @@ public struct ReaderSource: Sendable {
     let indexAlarm: IndexAlarm
     /// Nil in simulations.
     package let activity: TableActivity?
+    package let definitions: DefinitionGate
 
     init(
-        location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?, alarm: IndexAlarm
+        location: StoreLocation, options: StoreOptions, epoch: SchemaEpoch, notes: LedgerNotes, activity: TableActivity?, alarm: IndexAlarm,
+        definitions: DefinitionGate
     ) {
         indexAlarm = alarm
+        self.definitions = definitions
         self.activity = activity
         self.location = location
         self.options = options

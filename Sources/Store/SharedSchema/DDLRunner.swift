@@ -152,7 +152,6 @@ struct DDLRunner {
         var edit = try inStore { () throws(DDLError) in try body(&after) }
         guard !edit.changes.isEmpty else { return edit }
         for id in edit.tables where isByClient { try checkChange(from: before.table(id: id), to: after.table(id: id), in: after) }
-        if isByClient, MigrationLease(replica: replica).expectsRetry { try MigrationLease(replica: replica).require() }
         for id in edit.tables {
             guard let old = before.table(id: id), let new = after.table(id: id) else { continue }
             let change = TableRedefinition(from: old, to: new)

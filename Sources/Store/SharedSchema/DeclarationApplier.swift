@@ -33,6 +33,8 @@ struct DeclarationApplier {
             try ColumnRestorer.createTable(connection)
             try replica.reloadCatalog(changed: [])
         }
+        // A migration without DDL needs it, and would end the subscribers' streams if it had to change the schema for it.
+        try UnseenWrites(replica: replica).createTable()
         guard !catalog.lost.isEmpty, let declared = try DeclarationTable.read(connection, where: catalog.lost.contains), !declared.isEmpty
         else { return }
         try editor.recoverLostTables(declared)

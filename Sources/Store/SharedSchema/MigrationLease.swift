@@ -4,9 +4,6 @@ import PatinaCore
 struct MigrationLease {
     let replica: ReplicaState
 
-    /// How long the retry of a migration is expected.
-    private static let retryTime = Duration.seconds(30)
-
     private var state: SharedSchemaState { replica.shared }
 
     /// Whether migrations replicate as one version, with a lease. A peer cannot apply one before the record that shares the schema.
@@ -51,19 +48,7 @@ struct MigrationLease {
     func checkEarlierReads() throws(StoreError) {
         guard let (tables, commit) = state.client?.earlierReads else { return }
         let versionTables = BytewiseSet(replica.options.sharedSchema.versionTables.map(folded))
-        if replica.tally?.activity.hasChanged(tables, since: commit, locally: versionTables) == true { throw missedWrites() }
-    }
-
-    /// Whether DDL that can start its transaction again takes the lease even if it is additive, because it is probably the retry of a
-    /// migration that has failed for lack of it.
-    var expectsRetry: Bool {
-        guard let failure = state.missedWritesAt, state.client?.mayRestart == true else { return false }
-        return (0..<Self.retryTime.nanoseconds).contains(replica.options.wallClock() - failure)
-    }
-
-    private func missedWrites() -> StoreError {
-        if state.client?.terms == MigrationTerms.none { state.missedWritesAt = replica.options.wallClock() }
-        return .migrationMissedWrites
+        if replica.tally?.activity.hasChanged(tables, since: commit, locally: versionTables) == true { throw .migrationMissedWrites }
     }
 
     /// Call before a statement that is no DDL.
@@ -93,11 +78,7 @@ struct MigrationLease {
 
     /// Tells the members which tables the transaction has used, and makes sure that it has seen all their writes to those.
     func confirm(tables: [String]) throws(StoreError) -> MigrationClaim.Grant? {
-        do throws(StoreError) {
-            return try state.broker?(try claim(.commit, of: tables, state.client?.terms ?? .none))
-        } catch {
-            throw error == .migrationMissedWrites ? missedWrites() : error
-        }
+        try state.broker?(try claim(.commit, of: tables, state.client?.terms ?? .none))
     }
 
     /// - Parameter ids: nil for all of the application's tables.

@@ -15,7 +15,7 @@ struct PostponedRebuilds {
     /// - Parameter includesEarlier: adds the tables whose rebuild for an earlier transaction is not finished.
     func all(includesEarlier: Bool = false) throws(StoreError) -> [TableRedefinition] {
         var ids = replica.shared.transaction?.postponed ?? []
-        if includesEarlier, replica.shared.isDue || !replica.shared.rebuilding.isEmpty {
+        if includesEarlier, replica.shared.isDue || !replica.shared.rebuilding.isEmpty || !replica.shared.failures.isEmpty {
             ids = BytewiseSet(ids + replica.pendingTables(try replica.declarations())).sorted()
         }
         guard !ids.isEmpty else { return [] }
@@ -34,7 +34,8 @@ struct PostponedRebuilds {
     /// alias with the name of such a table causes a needless rebuild, but never a wrong result.
     func needed(by statement: Statement) throws(StoreError) -> [String] {
         // A migration must see the previous one.
-        let tables = try all(includesEarlier: replica.shared.client?.isMigration == true).filter { !$0.new.isHidden }
+        let tables = try all(includesEarlier: replica.shared.client?.isMigration == true)
+            .filter { !$0.new.isHidden && replica.shared.failures[$0.new.id] == nil }
         guard !tables.isEmpty, replica.options.sharedSchema.mutant != .rebuildsPostponed else { return [] }
         let (names, schema) = (Self.names(in: statement.sql), try replica.declarations().schema)
         return tables.filter { table in
@@ -45,7 +46,7 @@ struct PostponedRebuilds {
     }
 
     /// The names of a table and of those that foreign keys connect with it, whose writes may read or change its rows.
-    private static func linkedTables(to table: DeclaredTable, in schema: DeclaredSchema) -> [String] {
+    static func linkedTables(to table: DeclaredTable, in schema: DeclaredSchema) -> [String] {
         var neighbours: BytewiseDictionary<[String]> = [:]
         for child in schema.visibleTables {
             for key in child.constraints.compactMap(\.foreignKey) {

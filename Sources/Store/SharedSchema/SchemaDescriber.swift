@@ -37,7 +37,10 @@ struct SchemaDescriber {
     }
 
     func inCreationOrder() throws(StoreError) -> DeclaredSchema {
-        let postponed = BytewiseDictionary(try PostponedRebuilds(replica: replica).all().map { ($0.new.id, $0.new) })
+        let rebuilds = PostponedRebuilds(replica: replica)
+        // The gate keeps statements from the old definitions.
+        let guarded = replica.shared.gaps.found.isEmpty ? [] : try rebuilds.all(includesEarlier: true).filter(\.affectsStatements)
+        let postponed = BytewiseDictionary(try (guarded.filter { !$0.new.isHidden } + rebuilds.all()).map { ($0.new.id, $0.new) })
         var tables = try inForce().schema.tables.map { (table: postponed[$0.id] ?? $0, number: catalog.table(named: $0.name)?.id ?? .max) }
         for place in tables.indices where tables[place].number == .max {
             tables[place].table.annotations.append(CanonicalSpelling.exemption)

@@ -25,7 +25,8 @@ struct SchemaReconciler<Owner: TransactionOwner> {
         }
         let rebuilding = BytewiseSet(state.rebuilding)
         let due = replica.pendingTables(declarations).filter { state.failures[$0] == nil && !rebuilding.contains($0) }
-        guard !due.isEmpty || !replica.catalog.isShared else {
+        let isPrepared = try replica.connection.hasTable(UnseenWrites.table) && replica.catalog.isShared
+        guard !due.isEmpty || !isPrepared else {
             state.isDue = false
             // A later change may have withdrawn what a rebuild works towards.
             for (table, _) in try RebuildJournal(replica.connection).progress() {

@@ -62,6 +62,26 @@ struct TableRedefinition {
         return essentials(old) != essentials(new)
     }
 
+    /// The ids of the columns that a query shows differently, or in another place.
+    var differingColumns: [String] {
+        let kept = old.columns.filter { new.column(id: $0.id) != nil }
+        let altered = zip(kept, new.columns).filter { $0.id !== $1.id || $0.name !== $1.name || $0.generated != $1.generated }
+        return changed.sorted() + altered.map(\.1.id) + old.columns.map(\.id).filter { new.column(id: $0) == nil }
+    }
+
+    /// The ids of the columns for which the new definition may reject a value that the old one accepts.
+    var uncheckedColumns: [String] {
+        let enforced = old.enforcedConstraints
+        let constraints = new.enforcedConstraints.filter { !enforced.contains($0) || !changed.isDisjoint(with: $0.columns) }
+        let indexes = new.indexes.filter {
+            ($0.isUnique || mayFail($0)) && (old.physicalIndex(like: $0) == nil || !changed.isDisjoint(with: $0.columns))
+        }
+        let columns = new.columns.filter {
+            $0.isNotNull && old.column(id: $0.id)?.isNotNull != true || $0.generated != nil && changed.contains($0.id) && mayRejectRows
+        }
+        return new.dependencies(of: constraints.flatMap(\.columns) + indexes.flatMap(\.columns) + columns.map(\.id))
+    }
+
     /// Whether a constraint that has to be checked reads a column that the old definition lacks, or stores in another form.
     ///
     /// - Parameter checked: a declaration whose CHECK constraints the rows are known to satisfy.

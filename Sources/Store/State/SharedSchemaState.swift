@@ -47,8 +47,6 @@ final class SharedSchemaState {
     var terms = MigrationTerms.none
     /// The open transaction, if it is a client's.
     var client: ClientTransaction?
-    /// When a migration last failed because it had not taken the lease first, in nanoseconds since 1970.
-    var missedWritesAt: Int64?
     /// The migration for which tables are held may have committed.
     var isHoldFinal = false
     /// The ids of the tables that another host is migrating.
@@ -60,6 +58,12 @@ final class SharedSchemaState {
     var mergeFailure: StoreError?
     /// See `StoreMigrations.expressionSupport`.
     var expressionSupport = MigrationSupport.complete
+
+    /// See `StoreMigrations.guardDefinitions`.
+    @exclusivity(unchecked) var guardsDefinitions = false
+    let gate = DefinitionGate()
+    /// The last result of `DefinitionGaps`, and whether the gate has exactly that.
+    var gaps: (revision: UInt64?, found: [DefinitionGap], isPublished: Bool) = (nil, [], true)
 
     init(isActive: Bool) { self.isActive = isActive }
 

@@ -15,13 +15,13 @@ PROGRAMS = pathlib.Path(__file__).resolve().with_name("postgres_programs")
 class Pair:
     """Two or more agents with a shared schema. Clients connect to the first one."""
 
-    def __init__(self, workspace: Workspace, count: int = 2) -> None:
+    def __init__(self, workspace: Workspace, count: int = 2, db: str = "") -> None:
         self.workspace = workspace
         self.agents: list[Agent] = []
         self.ports = free_ports(count)
         for name, port in zip("abc"[:count], self.ports, strict=True):
             listener = f'[api.pg]\nbind_addr = "127.0.0.1:{port}"\nlease_timeout = "30s"'
-            self.agents.append(shared_schema.start(workspace, name, self.agents, db='constraints = "local"', gossip=listener))
+            self.agents.append(shared_schema.start(workspace, name, self.agents, db=f'constraints = "local"\n{db}', gossip=listener))
         workspace.wait_for_members(self.agents)
 
     def environment(self, node: int = 0) -> dict[str, str]:

@@ -2,9 +2,11 @@
 
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import signal
 import threading
+import time
 from collections.abc import Iterator
 
 import postgres_clients
@@ -318,6 +320,30 @@ def test_outdated_read(workspace: Workspace) -> None:
     check("40001" in errors and "patina.migration" in errors, f"the error: {errors}")
 
 
+def test_unrelated_ddl_after_read(workspace: Workspace) -> None:
+    """Another session's DDL between a block's read and its drop is no conflict, whether it runs on this host or on another."""
+    hosts = three_hosts(workspace)
+    with contextlib.closing(postgres_server.session(hosts.ports[0])[0]) as session:
+        for node, column in enumerate(["spare", "price"]):
+            check("ERROR" not in converse(session, "BEGIN; SELECT count(*) FROM users"), "the read")
+            hosts.psql(f"CREATE TABLE added{node} (a int)", node=node)
+            shared_schema.wait_for_content(hosts.agents, "the new table")
+            answer = converse(session, f"ALTER TABLE users DROP {column}; COMMIT")
+            check("ERROR" not in answer, f"the drop after DDL on host {node}: {answer}")
+
+
+def test_first_migration_keeps_updates(workspace: Workspace) -> None:
+    """Streams of a table's updates report the rows of the cluster's first migration, if that has no DDL."""
+    agents = three_hosts(workspace).agents
+    streams = []
+    for agent in agents:
+        connection = agent.client().connection
+        connection.request("POST", "/v1/updates/other")
+        streams.append(connection.getresponse())
+    agents[0].client().execute("INSERT INTO alembic_version VALUES ('1')", "INSERT INTO other VALUES (7)")
+    check_equal([json.loads(stream.readline()) for stream in streams], [{"notify": ["update", [7]]}] * 3, "the events")
+
+
 def test_unrelated_writes_after_read(workspace: Workspace) -> None:
     """A conversion that follows a read of the version table succeeds while other tables are written."""
     hosts = three_hosts(workspace)
@@ -362,3 +388,81 @@ def test_isolated_host(workspace: Workspace) -> None:
     finally:
         for agent in others:
             agent.process.send_signal(signal.SIGCONT)
+
+
+def write_accounts(port: int, first_key: int, names: dict[int, str], stop: threading.Event) -> None:
+    """Writes 50 rows a second, without a retry. It alternates between inserts and updates, and between statements and blocks."""
+    due = time.monotonic()
+    with contextlib.closing(postgres_server.session(port)[0]) as session:
+        for number in itertools.count():
+            # After a wait it catches up, but not on more than a second.
+            due = max(due + 0.02, time.monotonic() - 1)
+            if stop.wait(due - time.monotonic()):
+                return
+            key, name = first_key + number // 2, f"name {first_key + number}"
+            sql = f"UPDATE accounts SET name = '{name}' WHERE id = {key}"
+            if number % 2 == 0:
+                sql = f"INSERT INTO accounts (id, name, cents) VALUES ({key}, '{name}', 7)"
+            for statement in [sql] if number % 3 else ["BEGIN", sql, "COMMIT"]:
+                answer = converse(session, statement)
+                check("ERROR" not in answer and "UPDATE 0" not in answer, f"{statement}: {answer}")
+            names[key] = name
+
+
+def check_tool(workspace: Workspace, program: str, nodes: list[int]) -> None:
+    """The program runs six migrations of a large table on these hosts, once and without a retry, while all three hosts write to it."""
+    hosts, rows = postgres_clients.Pair(workspace, count=3, db='migrations = "all-hosts"'), 10_001
+    interpreter = "ruby" if program.endswith(".rb") else workspace.root / ".venv/bin/python3"
+
+    def migrate(last: int, node: int) -> None:
+        hosts.run(interpreter, postgres_clients.PROGRAMS / "tools" / program, last, node=node)
+
+    migrate(1, 0)
+    hosts.psql(f"INSERT INTO accounts (id, name, cents) SELECT i, 'Name ' || i, 7 FROM generate_series(1, {rows}) AS i")
+    shared_schema.wait_for_content(hosts.agents, "the accounts")
+    stop, written = threading.Event(), [{}, {}, {}]
+    with concurrent.futures.ThreadPoolExecutor(6) as pool:
+        writers = [pool.submit(write_accounts, hosts.ports[node], 1_000_000 * (node + 1), written[node], stop) for node in range(3)]
+
+        def wait_for_writes() -> None:
+            goals = [len(names) + 25 for names in written]
+            wait_until(lambda: all(len(written[node]) >= goals[node] or writers[node].done() for node in range(3)), 60, "further writes")
+
+        try:
+            wait_for_writes()
+            list(pool.map(lambda node: migrate(7, node), nodes))
+            wait_for_writes()
+        finally:
+            stop.set()
+        for writer in writers:
+            writer.result()
+    shared_schema.wait_for_content(hosts.agents, "the migrated tables")
+    names = {key: f"name {key}" for key in range(1, rows + 1)} | written[0] | written[1] | written[2]
+    client = hosts.agents[0].client()
+    found = {row[0]: row[1:] for row in client.query("SELECT * FROM accounts")}
+    expected = {key: [name, 7, "new!" if key <= 100 else "new"] for key, name in names.items()}
+    check_equal([(key, found.get(key)) for key in found | expected if found.get(key) != expected.get(key)][:3], [], "the wrong accounts")
+    check_equal(client.query("SELECT owner FROM credits ORDER BY 1"), [[key] for key in range(1, 101)], "the credits")
+    check_equal(hosts.psql("SELECT cents FROM accounts WHERE id = 1", node=2), "7.00", "a converted value")
+    check_equal(unseen(hosts.agents), "", "the unseen writes")
+
+
+@nightly
+@time_limit(300)
+def test_django_under_writes(workspace: Workspace) -> None:
+    """Django's migrations succeed at their first attempt and take effect once, and no write fails or is lost."""
+    check_tool(workspace, "with_django.py", [1])
+
+
+@nightly
+@time_limit(300)
+def test_alembic_under_writes(workspace: Workspace) -> None:
+    """The same holds for Alembic, which runs on all three hosts at once."""
+    check_tool(workspace, "with_alembic.py", [0, 1, 2])
+
+
+@nightly
+@time_limit(300)
+def test_active_record_under_writes(workspace: Workspace) -> None:
+    """The same holds for ActiveRecord."""
+    check_tool(workspace, "with_active_record.rb", [1])

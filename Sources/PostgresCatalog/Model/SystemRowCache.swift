@@ -19,7 +19,7 @@ final class SystemRowCache: Sendable {
 
     /// None of them shows rights, sequence values or other state.
     private static let relations: Set = [
-        "pg_class", "pg_attribute", "pg_attrdef", "pg_index", "pg_indexes", "pg_constraint", "pg_type", "columns",
+        "pg_class", "pg_attribute", "pg_attrdef", "pg_index", "pg_indexes", "pg_constraint", "pg_type", "pg_description", "columns",
     ]
     /// The most cells of all relations together. It suffices for about 500 tables.
     private static let cellLimit = 1 << 20

@@ -204,11 +204,11 @@ private final class HostedRowsTable: VirtualTable {
     let name = "patina_rows"
     var columns: String { Self.allColumns }
     var searchable: [SearchableColumn] { Self.allParameters }
+    var omittedColumns: Int { Self.parameters }
 
     func makeRows() -> any VirtualTableCursor { Cursor() }
 
     private final class Cursor: VirtualTableCursor {
-        private let padding = [Value](repeating: .null, count: HostedRowsTable.parameters)
         private var source: (target: FunctionBinding.Target, rows: any HostedRows)?
 
         func search(_ terms: [SearchTerm]) throws(StoreError) {
@@ -224,7 +224,7 @@ private final class HostedRowsTable: VirtualTable {
 
         func next() throws(StoreError) -> [Value]? {
             guard let source else { return nil }
-            return try source.target.recordingFailure { try source.rows.next() }.map { padding + $0 }
+            return try source.target.recordingFailure { try source.rows.next() }
         }
     }
 }

@@ -10,12 +10,15 @@ protocol VirtualTable: AnyObject {
     var searchable: [SearchableColumn] { get }
     /// The error for a statement that reads a parameter which the row does not include. Without one, the parameter is NULL.
     var unsetParameterError: String? { get }
+    /// The number of leading parameters that the rows do not include.
+    var omittedColumns: Int { get }
 
     func makeRows() -> any VirtualTableCursor
 }
 
 extension VirtualTable {
     var unsetParameterError: String? { nil }
+    var omittedColumns: Int { 0 }
 }
 
 /// A column of a virtual table whose conditions can narrow a scan.

@@ -35,7 +35,13 @@ enum VirtualTableModule {
         /// The memory for the values of the search terms.
         private var memory = QueryMemory.Lease()
 
-        init(_ rows: any VirtualTableCursor) { self.rows = rows }
+        let omittedColumns: Int
+        /// Every search reads the whole table.
+        let isReadInFull: Bool
+
+        init(_ table: any VirtualTable) {
+            (rows, omittedColumns, isReadInFull) = (table.makeRows(), table.omittedColumns, table.searchable.allSatisfy(\.isParameter))
+        }
 
         func search(_ plan: UnsafePointer<CChar>?, _ values: SQLArguments) throws(StoreError) {
             number = 0
@@ -69,9 +75,7 @@ enum VirtualTableModule {
     /// table that is always read in full can number its rows.
     private static func rowID(_ cursor: Cursor?) -> Int64 {
         let current = rows(cursor)
-        guard let row = current.row, table(cursor?.pointee.pVtab).searchable.contains(where: { !$0.isParameter }) else {
-            return current.number
-        }
+        guard !current.isReadInFull, let row = current.row else { return current.number }
         var bytes: [UInt8] = []
         for value in row { ValueCodec.append(value, to: &bytes) }
         return Int64(bytes.withUnsafeBytes { keyHash($0) } >> 1)
@@ -102,8 +106,10 @@ enum VirtualTableModule {
         module.pointee.xNext = { cursor in report(cursor) { (rows) throws(StoreError) in try rows.advance() } }
         module.pointee.xEof = { cursor in rows(cursor).row == nil ? 1 : 0 }
         module.pointee.xColumn = { cursor, call, column in
-            if let row = rows(cursor).row, row.indices.contains(Int(column)) {
-                row[Int(column)].giveResult(to: call)
+            let current = rows(cursor)
+            let place = Int(column) - current.omittedColumns
+            if let row = current.row, row.indices.contains(place) {
+                row[place].giveResult(to: call)
             } else if let message = table(cursor?.pointee.pVtab).unsetParameterError {
                 sqlite3_result_error(call, message, -1)
             }
@@ -135,7 +141,7 @@ enum VirtualTableModule {
         _ table: UnsafeMutablePointer<sqlite3_vtab>?, _ result: UnsafeMutablePointer<Cursor?>?
     ) -> Int32 {
         guard let memory = sqlite3_malloc64(UInt64(MemoryLayout<patina_computed_cursor>.size)) else { return SQLITE_NOMEM }
-        let rows = Unmanaged.passRetained(RowsBox(self.table(table).makeRows())).toOpaque()
+        let rows = Unmanaged.passRetained(RowsBox(self.table(table))).toOpaque()
         memory.bindMemory(to: patina_computed_cursor.self, capacity: 1)
             .initialize(to: patina_computed_cursor(base: sqlite3_vtab_cursor(), rows: rows))
         result?.pointee = memory.assumingMemoryBound(to: sqlite3_vtab_cursor.self)

@@ -26,6 +26,12 @@ extension DeclaredTable {
         return (["\(folded(name)) \(key) \(isStrict)"] + parts).joined(separator: "\n")
     }
 
+    package var outlineHash: Fingerprint {
+        var hasher = Fingerprint.Hasher(seed: 0x7363_6865)
+        hasher.combine(Array(outline.utf8))
+        return hasher.finish()
+    }
+
     /// SQL without its comments, parentheses and identifier quotes, and in lower case outside its strings.
     private static func plain(_ sql: String) -> String {
         let bytes = Array(sql.utf8)

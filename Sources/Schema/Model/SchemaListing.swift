@@ -33,8 +33,8 @@ package final class SchemaListing {
         let entries = try connection.prepareUncached(
             """
             SELECT type, name, tbl_name, sql FROM sqlite_schema
-            WHERE type <> 'view' AND sql IS NOT NULL AND (type <> 'trigger' OR instr(name, '\(ReservedNames.infix)') = 0)
-            \(only == nil ? "" : "AND tbl_name = ?1 COLLATE NOCASE") ORDER BY type = 'trigger'
+            WHERE \(only == nil ? "" : "tbl_name = ?1 COLLATE NOCASE AND") type <> 'view' AND sql IS NOT NULL
+                AND (type <> 'trigger' OR instr(name, '\(ReservedNames.infix)') = 0) ORDER BY type = 'trigger'
             """)
         if let only { try entries.bind(1, text: only) }
         while try entries.step() {
@@ -54,6 +54,9 @@ package final class SchemaListing {
             tables[name]?.isStrict = kinds.integer(2) != 0
         }
     }
+
+    /// The stored name and CREATE TABLE statement of a table; nil if it does not exist.
+    package func definition(of table: String) -> (name: String, sql: String)? { tables[folded(table)].map { ($0.name, $0.sql) } }
 
     /// The shape of a table, with its stored name; nil if it does not exist.
     package func shape(of table: String) throws(StoreError) -> TableShape? {

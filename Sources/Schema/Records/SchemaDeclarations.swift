@@ -1,6 +1,16 @@
 import PatinaCore
 import PatinaSQLite
 
+/// What the records declare about one table. It is replaced only when that changes, so the same object needs no second comparison.
+package final class TableDeclaration: Sendable {
+    package let table: DeclaredTable
+    package let removedColumns: [RemovedColumn]
+
+    fileprivate init(_ table: DeclaredTable, removedColumns: [RemovedColumn]) {
+        (self.table, self.removedColumns) = (table, removedColumns)
+    }
+}
+
 /// The records of the shared schema, and the schema that they resolve to.
 ///
 /// The result depends only on the set of records, and every set has one. `Sources/Schema/schema-records.md` gives the rules. A table or
@@ -11,9 +21,11 @@ package struct SchemaDeclarations: Sendable {
     package private(set) var isShared = false
     /// The ids of all tables that have records, in order.
     private(set) var tableIDs: [String] = []
+    /// Those of the removed tables.
+    package private(set) var removedTables: [String] = []
     private(set) var records: BytewiseDictionary<TableRecords> = [:]
     private(set) var local: BytewiseDictionary<ResolvedTable> = [:]
-    private var resolved: BytewiseDictionary<DeclaredTable> = [:]
+    private var resolved: BytewiseDictionary<TableDeclaration> = [:]
     /// The visible tables and their indexes, by their case-folded names.
     private(set) var owners: BytewiseDictionary<NameClaim> = [:]
     /// Tables and indexes that lost their name.
@@ -36,27 +48,30 @@ package struct SchemaDeclarations: Sendable {
     }
 
     /// Takes time linear in the number of tables.
-    package var schema: DeclaredSchema { DeclaredSchema(tables: tableIDs.compactMap { resolved[$0] }) }
+    package var schema: DeclaredSchema { DeclaredSchema(tables: all.map(\.table)) }
 
-    package func table(id: String) -> DeclaredTable? { resolved[id] }
+    /// The tables of `schema`, without copying them.
+    package var all: [TableDeclaration] { tableIDs.compactMap { resolved[$0] } }
+
+    package func declaration(id: String) -> TableDeclaration? { resolved[id] }
+
+    package func table(id: String) -> DeclaredTable? { resolved[id]?.table }
 
     /// The visible table with this name, ignoring case.
     package func table(named name: String) -> DeclaredTable? {
-        owners[folded(name)].flatMap { $0.object == .table ? resolved[$0.table] : nil }
+        owners[folded(name)].flatMap { $0.object == .table ? table(id: $0.table) : nil }
     }
 
     /// The visible table that has an index with this name, ignoring case.
     package func table(ofIndex name: String) -> DeclaredTable? {
-        owners[folded(name)].flatMap { $0.object == .table ? nil : resolved[$0.table] }
+        owners[folded(name)].flatMap { $0.object == .table ? nil : table(id: $0.table) }
     }
 
     /// When a hidden table was dropped, in milliseconds since 1970.
-    package func droppedAt(table id: String) -> Int64? { resolved[id] == nil ? nil : records[id]?.droppedAt }
+    package func droppedAt(table id: String) -> Int64? { resolved[id]?.table.isHidden == true ? records[id]?.droppedAt : nil }
 
     /// True if the table's retention has expired and a node has purged it. That is final.
     package func isRemoved(table id: String) -> Bool { records[id]?.isRemoved ?? false }
-
-    package var removedTables: [String] { tableIDs.filter(isRemoved(table:)) }
 
     /// Deletes the next records that removed tables no longer need. A table's own ones stay, so that its id counts as used on a node that
     /// learns of these deletions before the removal.
@@ -74,11 +89,11 @@ package struct SchemaDeclarations: Sendable {
         return changes
     }
 
-    package func removedColumns(ofTable id: String) -> [RemovedColumn] { local[id]?.removedColumns ?? [] }
+    package func removedColumns(ofTable id: String) -> [RemovedColumn] { resolved[id]?.removedColumns ?? [] }
 
     /// True if the column was dropped, even if its other records have not arrived. That is final.
     package func isRemoved(column: String, ofTable id: String) -> Bool {
-        records[id]?[.column(column)][.removed] != nil && resolved[id]?.primaryKey.containsBytewise(column) != true
+        records[id]?[.column(column)][.removed] != nil && resolved[id]?.table.primaryKey.containsBytewise(column) != true
     }
 
     /// The ids of the hidden tables that were dropped before a time in milliseconds since 1970.
@@ -116,7 +131,7 @@ package struct SchemaDeclarations: Sendable {
 
     /// The table with its current names and with all foreign keys, including those that are not in force.
     func editableTable(id: String) -> DeclaredTable? {
-        guard var table = resolved[id], let constraints = local[id]?.table.constraints else { return nil }
+        guard var table = table(id: id), let constraints = local[id]?.table.constraints else { return nil }
         table.constraints = constraints
         return table
     }
@@ -130,6 +145,10 @@ package struct SchemaDeclarations: Sendable {
         if records[key.table] == nil {
             tableIDs.append(key.table)
             if let id = FinalIDs.provisional(of: key.table) { provisionalIDs.insert(id) }
+        }
+        if key.object == .table, key.attribute == .removed, !isRemoved(table: key.table) {
+            let last = removedTables.lastIndex { $0.precedes(key.table) }
+            removedTables.insert(key.table, at: last.map { $0 + 1 } ?? 0)
         }
         records[key.table, default: TableRecords(id: key.table)].set(key.object, key.attribute, to: value)
         return key.table
@@ -163,9 +182,12 @@ package struct SchemaDeclarations: Sendable {
             guard let parent = local[key.parentTable]?.table, !parent.isHidden || parent.id === id else { return true }
             return key.parentColumns.count != key.columns.count || key.parentColumns.contains { parent.column(id: $0) == nil }
         }
-        guard table != resolved[id] else { return false }
-        resolved[id] = table
-        return true
+        let (old, removedColumns) = (resolved[id], local[id]?.removedColumns ?? [])
+        let isChanged = table != old?.table
+        if isChanged || removedColumns != old?.removedColumns ?? [] {
+            resolved[id] = table.map { TableDeclaration($0, removedColumns: removedColumns) }
+        }
+        return isChanged
     }
 }
 

@@ -87,6 +87,7 @@ package struct SchemaHistory: Hashable, Sendable {
     /// The newest rename of each table or column that several nodes created under one name, and then renamed differently. They have
     /// probably meant different objects, which are now one. A later rename or a drop settles it.
     package var divergentRenames: [SchemaHistoryEntry] {
+        guard hasRivalNames else { return [] }
         var creators: [SchemaRecordKey: Set<ActorID>] = [:]
         var firstNames: [SchemaRecordKey: UInt64] = [:]
         var open: [(key: SchemaRecordKey, entry: SchemaHistoryEntry)] = []
@@ -109,6 +110,18 @@ package struct SchemaHistory: Hashable, Sendable {
             }
         }
         return open.map(\.entry)
+    }
+
+    /// Whether two changes have each been the first to rename one object.
+    private var hasRivalNames: Bool {
+        var renamed = Set<SchemaRecordKey>()
+        for entry in entries {
+            for place in entry.writes.indices {
+                guard case .name = entry.writes[place].key.attribute, entry.writes[place].previous == nil else { continue }
+                if !renamed.insert(entry.writes[place].key).inserted { return true }
+            }
+        }
+        return false
     }
 
     /// Deletes the oldest entries beyond the limits.

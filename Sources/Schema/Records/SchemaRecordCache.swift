@@ -9,8 +9,14 @@ package struct SchemaRecordCache: Sendable {
 
     package init() {}
 
+    /// The records of this kind that it was given last. Passing the same array again costs nothing.
+    package func records(of kind: ClusterRecord.Kind) -> [ClusterRecord] {
+        kind == .schema ? resolved.records : kind == .schemaHistory ? decoded.records : []
+    }
+
     /// - Parameter records: all of the kind `schema`, ordered by key.
     package mutating func declarations(of records: [ClusterRecord]) -> SchemaDeclarations {
+        guard records != resolved.records else { return resolved.declarations }
         if !resolved.records.isEmpty, let changed = Self.additions(from: resolved.records, to: records) {
             if !changed.isEmpty { _ = resolved.declarations.update(changed) }
         } else {

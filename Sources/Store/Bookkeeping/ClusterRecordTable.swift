@@ -1,3 +1,4 @@
+import Glibc
 import PatinaCore
 
 /// The SQL and the limits of the table that holds the cluster records.
@@ -31,23 +32,38 @@ enum ClusterRecordTable {
     }
 
     /// Skips rows that no release writes.
-    static func read(_ kind: ClusterRecord.Kind, _ connection: Connection) throws(StoreError) -> [ClusterRecord] {
+    ///
+    /// - Parameter known: an earlier result. The records that are still the same are not allocated again.
+    static func read(_ kind: ClusterRecord.Kind, _ connection: Connection, reusing known: [ClusterRecord] = []) throws(StoreError)
+        -> [ClusterRecord]
+    {
         let limit: Usage = revokingKinds.contains(kind) ? (.max, .max) : (readFactor * kind.countLimit, readFactor * kind.byteLimit)
         let statement = try connection.statement(
-            """
-            SELECT key, value FROM \(table) WHERE kind = ?1 AND typeof(key) = 'text' AND typeof(value) = 'blob'
-                AND length(CAST(key AS BLOB)) <= \(ClusterRecord.keyByteLimit) AND length(value) <= \(ClusterRecord.valueByteLimit)
-            ORDER BY key LIMIT \(limit.count)
-            """)
+            "SELECT key, value FROM \(table) WHERE kind = ?1 AND length(value) <= \(ClusterRecord.valueByteLimit) ORDER BY key")
         defer { statement.reset() }
         try statement.bind(1, Value.text(kind.name))
-        var (records, bytes) = ([ClusterRecord](), 0)
-        while bytes < limit.bytes, try statement.step() {
-            let record = ClusterRecord(kind: kind, key: statement.text(0), value: statement.blob(1))
-            records.append(record)
-            bytes += record.value.count
+        // The result so far is `records`, followed by `known[start..<next]`.
+        var (records, start, next) = ([ClusterRecord](), 0, 0)
+        var total: Usage = (0, 0)
+        while total.count < limit.count, total.bytes < limit.bytes, try statement.step() {
+            guard case .text(let key) = statement.cell(0), key.count <= ClusterRecord.keyByteLimit,
+                case .blob(let value) = statement.cell(1)
+            else { continue }
+            total = (total.count + 1, total.bytes + value.count)
+            if next < known.count, known[next].has(key: key, value: value) {
+                next += 1
+                continue
+            }
+            records += known[start..<next]
+            while next < known.count, known[next].key.utf8.lexicographicallyPrecedes(key) { next += 1 }
+            start = next
+            if next < known.count, known[next].has(key: key, value: value) {
+                next += 1
+            } else {
+                records.append(ClusterRecord(kind: kind, key: String(decoding: key, as: UTF8.self), value: Array(value)))
+            }
         }
-        return records
+        return records.isEmpty && next - start == known.count ? known : records + known[start..<next]
     }
 
     /// The stored value for the kind and key of a record.
@@ -95,5 +111,18 @@ enum ClusterRecordTable {
         throw .statementRefused(
             message: "the cluster may have at most \(kind.countLimit) records of the kind '\(kind.name)', with "
                 + "\(kind.byteLimit) bytes in total\(remedy)", sql: "")
+    }
+}
+
+extension ClusterRecord {
+    fileprivate func has(key otherKey: UnsafeRawBufferPointer, value otherValue: UnsafeRawBufferPointer) -> Bool {
+        func areEqual(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
+            guard left.count == right.count, let one = left.baseAddress, let other = right.baseAddress else {
+                return left.count == right.count
+            }
+            return memcmp(one, other, left.count) == 0
+        }
+        var key = key
+        return key.withUTF8 { areEqual(UnsafeRawBufferPointer($0), otherKey) } && value.withUnsafeBytes { areEqual($0, otherValue) }
     }
 }

@@ -11,18 +11,23 @@ enum DeclarationTable {
         try Bookkeeping.writeMeta(connection, "format", DatabaseFormat.shared)
     }
 
-    /// The wanted declarations by the ids of `__patina_tables`; nil if the database does not follow a shared schema.
-    static func read(_ connection: Connection, where isWanted: (Int64) -> Bool) throws(StoreError) -> [Int64: DeclaredTable]? {
+    /// The wanted declarations by the ids of `__patina_tables`, as they are stored; nil if the database does not follow a shared schema.
+    static func read(_ connection: Connection, of ids: [Int64]) throws(StoreError) -> [Int64: [UInt8]]? {
         guard try Bookkeeping.readMeta(connection, "format") == DatabaseFormat.shared else { return nil }
-        let rows = try connection.prepareUncached("SELECT table_id, declaration FROM \(name)")
-        var declarations: [Int64: DeclaredTable] = [:]
-        while try rows.step() {
-            guard isWanted(rows.integer(0)) else { continue }
-            do { declarations[rows.integer(0)] = try DeclaredTable(encoded: rows.blob(1)) } catch {
-                throw .corrupt(message: "\(connection.name): the declaration of table \(rows.integer(0)) is damaged: \(error.reason)")
-            }
+        let row = try connection.prepareUncached("SELECT declaration FROM \(name) WHERE table_id = ?1")
+        var declarations: [Int64: [UInt8]] = [:]
+        for id in ids {
+            try row.bind(1, id)
+            if try row.step() { declarations[id] = row.blob(0) }
+            row.reset()
         }
         return declarations
+    }
+
+    static func decode(_ bytes: [UInt8], of table: Int64, _ connection: Connection) throws(StoreError) -> DeclaredTable {
+        do { return try DeclaredTable(encoded: bytes) } catch {
+            throw .corrupt(message: "\(connection.name): the declaration of table \(table) is damaged: \(error.reason)")
+        }
     }
 
     static func write(_ declaration: DeclaredTable, of table: Int64, _ connection: Connection) throws(StoreError) {

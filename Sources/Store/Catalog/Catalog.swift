@@ -76,6 +76,11 @@ final class Catalog {
     func index(ofID id: Int64) -> Int? { indexesByID[id] }
     func table(withID id: Int64) -> Table? { indexesByID[id].map { tables[$0] } }
 
+    /// The table in which exactly this declaration is in force.
+    func table(matching declared: TableDeclaration) -> Table? {
+        table(onWire: declared.table.id).flatMap { $0.matches(declared) ? $0 : nil }
+    }
+
     /// True when there is such a table or column.
     func has(_ name: DroppedName) -> Bool {
         guard let table = table(onWire: name.table) else { return false }
@@ -98,8 +103,11 @@ final class Catalog {
 
     func keying(ofID id: Int64) -> Keying? { keyings[id] }
 
-    /// - Parameter unchanged: by id, the tables of this connection's last catalog that are known to be as they were.
-    static func load(from connection: Connection, unchanged: [Int64: Table] = [:]) throws(StoreError) -> Catalog {
+    /// - Parameters:
+    ///   - previous: an earlier catalog. Its descriptions are reused where their sources are the same, which does not change the result.
+    ///   - changed: the ids of its only tables that were changed, if the caller knows them. The others are not examined.
+    static func load(from connection: Connection, after previous: Catalog? = nil, changed: Set<Int64>? = nil) throws(StoreError) -> Catalog
+    {
         let version = try connection.integer("PRAGMA schema_version")
         let statement = try connection.prepareUncached("SELECT id, name, keying FROM __patina_tables ORDER BY name, id")
         var known: [(id: Int64, name: String)] = []
@@ -113,29 +121,38 @@ final class Catalog {
         }
         var (tables, renamed): ([Table], [Int64: Table]) = ([], [:])
         var lost: Set<Int64> = []
+        func unchanged(_ id: Int64) -> Table? { changed?.contains(id) == false ? previous?.table(withID: id) : nil }
         // Listing all tables takes longer than the rest of a reload after a change to one.
-        let described = known.filter { unchanged[$0.id] == nil }
-        let (listing, defaults) = (
-            try SchemaListing(connection, only: described.count > 1 ? nil : described.first?.name ?? ""), DefaultValues()
-        )
-        let declarations = try DeclarationTable.read(connection) { unchanged[$0] == nil }
+        let examined = known.filter { unchanged($0.id) == nil }
+        let listing = examined.isEmpty ? nil : try SchemaListing(connection, only: examined.count > 1 ? nil : examined[0].name)
+        let (declarations, defaults) = (try DeclarationTable.read(connection, of: examined.map(\.id)), DefaultValues())
         for (id, name) in known {
-            if let table = unchanged[id] {
-                tables.append(Table(table.description, mayHaveTombstones: table.mayHaveTombstones, connection: connection))
+            if let table = unchanged(id) {
+                tables.append(Table(like: table, mayHaveTombstones: table.mayHaveTombstones, connection: connection))
+                continue
+            }
+            let definition = listing?.definition(of: name)
+            let source = TableSource(
+                name: definition?.name, sql: definition?.sql, declaration: declarations?[id],
+                columns: try SchemaBookkeeping.readColumns(connection, table: id))
+            if let table = previous?.table(withID: id), table.derived.source == source {
+                tables.append(Table(like: table, mayHaveTombstones: try hasTombstones(name, connection), connection: connection))
                 continue
             }
             // A table that another program dropped keeps its clock records, and counts as not yet created.
-            guard let shape = try listing.shape(of: name) else {
+            guard let shape = try listing?.shape(of: name) else {
                 lost.insert(id)
                 if let present = try connection.presentName(of: name), var shape = try connection.shape(of: present) {
                     shape.name = name
-                    let description = try describe(id, shape, declarations?[id], connection, defaults)
+                    let description = try describe(id, shape, source, connection, defaults)
                     renamed[id] = Table(description, mayHaveTombstones: true, connection: connection)
                 }
                 continue
             }
-            let description = try describe(id, shape, declarations?[id], connection, defaults)
+            let description = try describe(id, shape, source, connection, defaults)
             tables.append(Table(description, mayHaveTombstones: try hasTombstones(name, connection), connection: connection))
+            // Outside a transaction, the table may have changed since its source was read.
+            if connection.isInTransaction { tables.last?.derived.source = source }
         }
         let catalog = Catalog(
             tables: tables, keyings: keyings, dropped: try SchemaBookkeeping.readDropped(connection), schemaVersion: version)
@@ -150,8 +167,9 @@ final class Catalog {
     }
 
     private static func describe(
-        _ id: Int64, _ shape: TableShape, _ declaration: DeclaredTable?, _ connection: Connection, _ defaults: DefaultValues
+        _ id: Int64, _ shape: TableShape, _ source: TableSource, _ connection: Connection, _ defaults: DefaultValues
     ) throws(StoreError) -> TableDescription {
+        let declaration = try source.declaration.map { bytes throws(StoreError) in try DeclarationTable.decode(bytes, of: id, connection) }
         let storage = try HookNumbering(shape)
         let places = NameIndex(declaration?.columns.map(\.name) ?? [])
         func declared(_ column: ColumnShape) -> DeclaredColumn? { places[column.name].flatMap { declaration?.columns[$0] } }
@@ -165,7 +183,7 @@ final class Catalog {
         if keyColumns.isEmpty { keyColumns = [KeyColumn(name: shape.rowidName ?? "", wireID: "rowid", hook: .rowid, affinity: .integer)] }
         var columns: [Column] = []
         var recordNumbers: [Int] = []
-        let registered = try SchemaBookkeeping.readColumns(connection, table: id).map { $0.map(folded) }
+        let registered = source.columns.map { $0.map(folded) }
         for column in shape.replicatedColumns {
             // A column that another program added is not replicated until a schema file declares it.
             let declared = declared(column)

@@ -65,8 +65,26 @@ struct Column {
     var shortRecordValue = Value.null
 }
 
+/// Everything in the database from which a table's description is computed.
+struct TableSource: Equatable {
+    /// As in `sqlite_schema`; nil if the table is missing.
+    @Bytewise var name: String?
+    @Bytewise var sql: String?
+    var declaration: [UInt8]?
+    /// See `SchemaBookkeeping.readColumns`.
+    @Bytewise var columns: [String?]
+}
+
 /// A replicated table on one connection: its description, its runtime flags and its compiled statements.
 final class Table {
+    /// What is known about the description. That never changes, so none of this has to be invalidated.
+    struct Derived {
+        var source: TableSource?
+        /// The last declaration that was found equal to its own.
+        fileprivate var match: TableDeclaration?
+        fileprivate var outlineHash: Fingerprint?
+    }
+
     let description: TableDescription
     /// The table's index in `Catalog.tables`; negative if it is not among them.
     @exclusivity(unchecked) var place = -1
@@ -88,11 +106,30 @@ final class Table {
     var collected: CollectedTombstones?
     /// The statements of the writing connection; readers make their own.
     let statements: TableStatements
+    var derived = Derived()
 
     init(_ description: TableDescription, mayHaveTombstones: Bool, connection: Connection) {
         self.description = description
         self.mayHaveTombstones = mayHaveTombstones
         statements = TableStatements(connection: connection, sql: description.sql)
+    }
+
+    /// The same table in a later catalog.
+    convenience init(like other: Table, mayHaveTombstones: Bool, connection: Connection) {
+        self.init(other.description, mayHaveTombstones: mayHaveTombstones, connection: connection)
+        derived = other.derived
+    }
+
+    /// Whether exactly this declaration is in force. Asking again takes constant time.
+    func matches(_ declared: TableDeclaration) -> Bool {
+        if derived.match !== declared, declaration == declared.table { derived.match = declared }
+        return derived.match === declared
+    }
+
+    /// That of its declaration.
+    var outlineHash: Fingerprint? {
+        if derived.outlineHash == nil { derived.outlineHash = declaration?.outlineHash }
+        return derived.outlineHash
     }
 
     // Shortcuts into the description. Each compiles to one load.

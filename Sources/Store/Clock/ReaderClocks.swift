@@ -33,7 +33,7 @@ final class ReaderClocks {
         if let catalog, catalog.schemaVersion == current { return catalog }
         catalog?.dropStatements()
         connection.dropStatements()
-        let loaded = try Catalog.load(from: connection)
+        let loaded = try Catalog.load(from: connection, after: catalog)
         catalog = loaded
         return loaded
     }

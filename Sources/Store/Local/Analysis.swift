@@ -63,9 +63,7 @@ extension Connection {
         return false
     }
 
-    private func hasStatistics() throws(StoreError) -> Bool {
-        try integer("SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name = 'sqlite_stat1')") != 0
-    }
+    private func hasStatistics() throws(StoreError) -> Bool { try hasTable("sqlite_stat1") }
 
     /// True when another program's ANALYZE has left statistics that `analyze` would have corrected.
     func hasForeignStatistics() throws(StoreError) -> Bool {

@@ -1,4 +1,5 @@
 import PatinaCore
+import Synchronization
 
 /// How far one node has followed the shared schema.
 package struct SharedSchemaStatus: Hashable, Sendable {
@@ -35,13 +36,34 @@ package struct SharedSchemaStatus: Hashable, Sendable {
         package var reason: String
     }
 
+    /// Examines the whole history, but only when it is asked. The status is read after every change, and mostly for its other parts.
+    final class LostChanges: Hashable, Sendable {
+        private let declarations: SchemaDeclarations
+        private let history: SchemaHistory
+        private let found = Mutex<[LostChange]?>(nil)
+
+        init(_ declarations: SchemaDeclarations, _ history: SchemaHistory) { (self.declarations, self.history) = (declarations, history) }
+
+        var all: [LostChange] {
+            if let known = found.withLock({ $0 }) { return known }
+            let changes = declarations.lostChanges(history).map { LostChange(changeID: $0.changeID, table: $0.table, reason: $0.reason) }
+            found.withLock { $0 = changes }
+            return changes
+        }
+
+        static func == (left: LostChanges, right: LostChanges) -> Bool { left.all == right.all }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(all) }
+    }
+
     /// False while the cluster uses schema files.
     package var isShared = false
     /// Equals `Store.schemaHash` once every declaration is in force, unless this node has undeclared tables or columns.
     package var declaredHash: UInt64 = 0
     package var pending: [PendingTable] = []
     package var dropped: [DroppedObject] = []
-    package var lost: [LostChange] = []
+    var lostChanges: LostChanges?
+    package var lost: [LostChange] { lostChanges?.all ?? [] }
     package var unseen: [UnseenWriteSummary] = []
     /// The replicated tables and columns (`table.column`) of this node that the shared schema does not declare.
     package var undeclared: [String] = []

@@ -33,8 +33,10 @@ struct DeclarationApplier {
             try ColumnRestorer.createTable(connection)
             try replica.reloadCatalog(changed: [])
         }
-        guard !catalog.lost.isEmpty, let declared = try DeclarationTable.read(connection, where: catalog.lost.contains), !declared.isEmpty
-        else { return }
+        let lost = catalog.lost.sorted()
+        guard !lost.isEmpty, let stored = try DeclarationTable.read(connection, of: lost), !stored.isEmpty else { return }
+        var declared: [Int64: DeclaredTable] = [:]
+        for id in lost { if let bytes = stored[id] { declared[id] = try DeclarationTable.decode(bytes, of: id, connection) } }
         try editor.recoverLostTables(declared)
     }
 

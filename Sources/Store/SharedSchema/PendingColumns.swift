@@ -8,8 +8,9 @@ struct PendingColumns {
     func versions() throws(StoreError) -> VersionSets {
         var versions = VersionSets()
         guard let records = replica.catalog.table(named: ClusterRecord.table) else { return versions }
-        let applier = DeclarationApplier(replica: replica, goal: SchemaGoal(try replica.declarations()))
-        for table in replica.catalog.tables {
+        let declarations = try replica.declarations()
+        let applier = DeclarationApplier(replica: replica, goal: SchemaGoal(declarations))
+        for table in replica.catalog.tables where declarations.declaration(id: table.wireID).map(table.matches) == false {
             guard let current = table.declaration, replica.shared.failures[current.id] == nil, let target = applier.target(of: table),
                 !target.isHidden, current.columns != target.columns
             else { continue }

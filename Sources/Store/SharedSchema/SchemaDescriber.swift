@@ -24,44 +24,36 @@ struct SchemaDescriber {
             if !isInternal { texts.append(rows.text(2)) }
         }
         var tables = catalog.tables.compactMap(\.declaration).filter { !$0.isHidden }
-        let ids = BytewiseSet(catalog.tables.compactMap(\.declaration?.id))
+        let ids = BytewiseSet(texts.isEmpty ? [] : catalog.tables.compactMap(\.declaration?.id))
         for var table in DeclaredSchema(describing: texts).tables {
             // Another program may have reused the first name of a renamed table.
             if ids.contains(table.id) { table.id += "#local" }
             tables.append(table)
         }
         let schema = DeclaredSchema(tables: tables.sorted { $0.id.utf8.lexicographicallyPrecedes($1.id.utf8) })
-        let hash = hash(of: schema.tables.filter { catalog.table(named: $0.name) != nil })
+        var sum = Fingerprint.zero
+        for table in schema.tables where isHashed(table) {
+            guard let stored = catalog.table(named: table.name) else { continue }
+            sum += (stored.wireID === table.id ? stored.outlineHash : nil) ?? table.outlineHash
+        }
+        let hash = sum.low
         replica.shared.inForce = (replica.schemaRevision, version, schema, hash)
         return (schema, hash)
     }
 
     func inCreationOrder() throws(StoreError) -> DeclaredSchema {
         let postponed = BytewiseDictionary(try PostponedRebuilds(replica: replica).all().map { ($0.new.id, $0.new) })
-        var tables = try inForce().schema.tables.map { (table: postponed[$0.id] ?? $0, number: catalog.table(named: $0.name)?.id ?? .max) }
-        for place in tables.indices where tables[place].number == .max {
-            tables[place].table.annotations.append(CanonicalSpelling.exemption)
-        }
-        return DeclaredSchema(tables: tables.sorted { $0.number < $1.number }.map(\.table))
+        let tables = try inForce().schema.tables
+        let numbers = tables.map { catalog.table(named: $0.name)?.id ?? .max }
+        return DeclaredSchema(
+            tables: tables.indices.sorted { (numbers[$0], $0) < (numbers[$1], $1) }.map { place in
+                var table = postponed[tables[place].id] ?? tables[place]
+                if numbers[place] == .max { table.annotations.append(CanonicalSpelling.exemption) }
+                return table
+            })
     }
 
-    private func hash(of tables: [DeclaredTable]) -> UInt64 {
-        var (sum, outlines) = (Fingerprint.zero, BytewiseDictionary<(table: DeclaredTable, hash: Fingerprint)>())
-        for table in tables where !table.isHidden && replica.options.builtIn.entry(named: table.name) == nil {
-            let known = replica.shared.outlines[table.id].flatMap { $0.table == table ? $0.hash : nil }
-            let hash = known ?? Self.hash(of: table)
-            outlines[table.id] = (table, hash)
-            sum += hash
-        }
-        replica.shared.outlines = outlines
-        return sum.low
-    }
-
-    private static func hash(of table: DeclaredTable) -> Fingerprint {
-        var hasher = Fingerprint.Hasher(seed: 0x7363_6865)
-        hasher.combine(Array(table.outline.utf8))
-        return hasher.finish()
-    }
+    private func isHashed(_ table: DeclaredTable) -> Bool { !table.isHidden && replica.options.builtIn.entry(named: table.name) == nil }
 
     /// The replicated tables that are neither internal nor built in.
     var applicationTables: [Table] {
@@ -73,26 +65,27 @@ struct SchemaDescriber {
     func status() throws(StoreError) -> SharedSchemaStatus {
         var status = SharedSchemaStatus()
         guard replica.shared.isActive, case let declarations = try replica.declarations(), declarations.isShared else { return status }
-        let tables = declarations.schema.tables
-        (status.isShared, status.declaredHash) = (true, hash(of: tables))
+        let tables = declarations.all
+        var sum = Fingerprint.zero
+        for declared in tables where isHashed(declared.table) {
+            sum += catalog.table(matching: declared)?.outlineHash ?? declared.table.outlineHash
+        }
+        (status.isShared, status.declaredHash) = (true, sum.low)
         status.pending = try pending(declarations)
         let retention = replica.options.sharedSchema.dropRetention.nanoseconds / 1_000_000
         func drop(_ table: String, _ column: String?, at time: Int64) {
             status.dropped.append(.init(table: table, column: column, droppedAt: time, expiresAt: min(time, .max - retention) + retention))
         }
         let expiry = replica.options.wallClock() / 1_000_000 - retention
-        for table in tables {
-            if let time = declarations.droppedAt(table: table.id) { drop(table.name, nil, at: time) }
-            for removed in declarations.removedColumns(ofTable: table.id) where removed.removedAt > expiry {
-                drop(table.name, removed.column.name, at: removed.removedAt)
+        for declared in tables {
+            let name = declared.table.name
+            if declared.table.isHidden, let time = declarations.droppedAt(table: declared.table.id) { drop(name, nil, at: time) }
+            for removed in declared.removedColumns where removed.removedAt > expiry {
+                drop(name, removed.column.name, at: removed.removedAt)
             }
         }
-        if replica.shared.lost == nil {
-            replica.shared.lost = declarations.lostChanges(try history()).map {
-                SharedSchemaStatus.LostChange(changeID: $0.changeID, table: $0.table, reason: $0.reason)
-            }
-        }
-        status.lost = replica.shared.lost ?? []
+        if replica.shared.lost == nil { replica.shared.lost = SharedSchemaStatus.LostChanges(declarations, try history()) }
+        status.lostChanges = replica.shared.lost
         status.unseen = try unseenSummaries()
         status.undeclared = undeclared(declarations)
         let (usage, kind) = (try ClusterRecordTable.usage(of: .schema, replica.connection), ClusterRecord.Kind.schema)
@@ -152,8 +145,9 @@ struct SchemaDescriber {
     private func undeclared(_ declarations: SchemaDeclarations) -> [String] {
         applicationTables.flatMap { table -> [String] in
             let id = folded(table.wireID)
-            guard let declared = declarations.table(id: id) else { return declarations.isRemoved(table: id) ? [] : [table.name] }
-            let known = BytewiseSet(declared.columns.map(\.id) + SchemaGoal(declarations).removedColumns(id))
+            guard let declared = declarations.declaration(id: id) else { return declarations.isRemoved(table: id) ? [] : [table.name] }
+            guard !table.matches(declared) else { return [] }
+            let known = BytewiseSet(declared.table.columns.map(\.id) + declared.removedColumns.map(\.column.id))
             return table.columns.filter { !known.contains(folded($0.wireID)) }.map { "\(table.name).\($0.name)" }
         }
     }

@@ -98,10 +98,13 @@ extension ReplicaState {
         let removed = declarations.removedTables.filter {
             catalog.table(onWire: $0) != nil || !catalog.removed.contains(DroppedName(table: $0))
         }
-        let changed = declarations.schema.tables.map(\.id).filter { id in
-            guard let table = catalog.table(onWire: id), let current = table.declaration else { return true }
-            return current != applier.target(of: table) || !applier.goal.removedNames(of: id).allSatisfy(catalog.removed.contains)
+        let changed = declarations.all.filter { declared in
+            let id = declared.table.id
+            guard let table = catalog.table(onWire: id),
+                table.matches(declared) || table.declaration != nil && table.declaration == applier.target(of: table)
+            else { return true }
+            return !declared.removedColumns.allSatisfy { catalog.removed.contains(DroppedName(table: id, column: $0.column.id)) }
         }
-        return removed + changed
+        return removed + changed.map(\.table.id)
     }
 }

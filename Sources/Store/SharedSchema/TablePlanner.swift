@@ -44,9 +44,13 @@ final class TablePlanner {
             let plan = try plan(id)
             plans.append(plan)
             guard let declared = goal.table(id) else { continue }
-            let objects = if let all { all } else { try SchemaTextEditor(connection, names: declared.occupiedNames) }
-            for name in declared.occupiedNames {
-                wanted.insert(name)
+            wanted.formUnion(declared.occupiedNames)
+            // Looking up a name reads the whole schema.
+            let own = BytewiseSet(plan.table == nil ? [] : plan.shape.map { ([$0.name] + $0.indexes.map(\.name)).map(folded) } ?? [])
+            let names = declared.occupiedNames.filter { !own.contains($0) }
+            guard !names.isEmpty else { continue }
+            let objects = if let all { all } else { try SchemaTextEditor(connection, names: names) }
+            for name in names {
                 guard let object = objects.object(named: name) else { continue }
                 guard let holder = replica.catalog.table(named: object.table) else {
                     throw StoreError(

@@ -82,13 +82,11 @@ final class ReplicaState {
 
     /// - Parameter changed: the ids of the only tables that were changed, if the caller knows them.
     func reloadCatalog(changed: Set<Int64>? = nil) throws(StoreError) {
-        var unchanged: [Int64: Table] = [:]
-        if let changed { for table in catalog.tables where !changed.contains(table.id) { unchanged[table.id] = table } }
         let previous = catalog
         catalog.dropStatements()
         connection.dropStatements()
         visibleSchemas.forget()
-        catalog = try Catalog.load(from: connection, unchanged: unchanged)
+        catalog = try Catalog.load(from: connection, after: previous, changed: changed)
         options.configure(catalog)
         clocks.noteTombstones()
         if pauses.isPausing { markPausedTables() }
@@ -101,7 +99,7 @@ final class ReplicaState {
         context.recorder?.isReshaped = true
         if let recorder = context.recorder, previous.isShared {
             // A name that passes to another table changes all of its rows at once.
-            let altered = previous.tables.filter { unchanged[$0.id] == nil }
+            let altered = previous.tables.filter { changed?.contains($0.id) != false }
             recorder.noteIncomplete(tables: BytewiseSet(altered.filter { catalog.table(named: $0.name)?.id != $0.id }.map(\.name)))
             for old in altered where catalog.table(named: old.name)?.columns.map(\.wireID) != old.columns.map(\.wireID) {
                 recorder.withOtherColumns.insert(old.name)

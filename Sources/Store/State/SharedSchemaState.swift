@@ -33,10 +33,8 @@ final class SharedSchemaState {
 
     /// The last result of `SchemaDescriber.inForce`, and the revisions for which it holds.
     var inForce: (revision: UInt64, version: Int64, schema: DeclaredSchema, hash: UInt64)?
-    /// The hash of each table's outline, by id, with the declaration that it belongs to.
-    var outlines: BytewiseDictionary<(table: DeclaredTable, hash: Fingerprint)> = [:]
     /// The changes that lost; nil when they must be computed again.
-    var lost: [SharedSchemaStatus.LostChange]?
+    var lost: SharedSchemaStatus.LostChanges?
 
     /// See `Store.isBehindPeers`.
     var isBehind = false
@@ -120,7 +118,8 @@ extension ReplicaState {
     }
 
     func records(of kind: ClusterRecord.Kind) throws(StoreError) -> [ClusterRecord] {
-        catalog.table(named: ClusterRecord.table) == nil ? [] : try ClusterRecordTable.read(kind, connection)
+        guard catalog.table(named: ClusterRecord.table) != nil else { return [] }
+        return try ClusterRecordTable.read(kind, connection, reusing: shared.decoded.records(of: kind))
     }
 
     /// Must be called after the cluster records may have changed other than by local DDL.

@@ -239,7 +239,8 @@ struct SchemaUnseenCommand: ParsableCommand {
     private static func line(_ write: JSONValue) -> String {
         let start = [write["change"]?.string ?? "", utcText(unixMilliseconds: write["time"]?.integer ?? 0), write["table"]?.string ?? ""]
         guard case .object(let members)? = write["values"] else {
-            return (start + ["not kept: there are too many"]).joined(separator: "  ")
+            let text = write["migration"] == .boolean(true) ? "migrated by another host at the same time" : "not kept: there are too many"
+            return (start + [text]).joined(separator: "  ")
         }
         let values = members.map { "\($0.key) = \($0.value.string ?? "")" }.joined(separator: ", ")
         let effect = write["deleted"] == .boolean(true) ? "deleted" : values.isEmpty ? "inserted" : values

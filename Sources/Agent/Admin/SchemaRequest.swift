@@ -123,7 +123,7 @@ package enum SchemaRequest: Sendable {
             ("column", summary.column.map { .string($0) } ?? .null), ("actor", .string(write.version.actor.description)),
             ("version", .maybe(write.version.version)), ("time", .integer(write.writtenAt)),
             ("key", row.map { .strings($0.key.map(\.readableLiteral)) } ?? .null), ("deleted", .boolean(row?.isDeleted == true)),
-            ("values", values ?? .null))
+            ("values", values ?? .null), ("migration", .boolean(write.isOfMigration)))
     }
 
     private static func sharedState(_ node: any SchemaAccess) async throws(StoreError) -> SchemaState {

@@ -32,6 +32,7 @@ package struct HostSettings: Sendable {
         options.updatesAwaitInserts = runsControllers && mutant != .updatesCreateRows
         options.skipsNumbersAtStart = mutant != .filesTrusted
         options.sharedSchema.mutant = mutant.flatMap { SharedSchemaOptions.Mutant(rawValue: $0.rawValue) }
+        if mutant == .versionTablesIgnored { options.sharedSchema.versionTables = [] }
         return options
     }
 

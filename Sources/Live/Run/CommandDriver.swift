@@ -142,6 +142,7 @@ final class CommandDriver: Sendable {
             var random = Random(seed: seed).fork("node", UInt64(node))
             let recipe = try MigrationRecipe(in: try await admin(node).schema().tables, wall: 0, random: &random) { [] }
             try await transact(recipe.statements(mark: mark), at: node)
+        case .grammar: preconditionFailure("only the simulator accepts random-history")
         }
     }
 

@@ -20,7 +20,8 @@ extension MigrationAction: SimulatedFault {
                 continue
             }
             if store.ddlRefusal != nil { simulation.agents?.outcome.refusedMigrations += 1 }
-            LeasedTransaction(simulation: simulation, host: host, process: process, body: client.run, failed: client.failed).run()
+            LeasedTransaction(simulation: simulation, host: host, process: process, body: client.run, failed: client.failed)
+                .run(as: client.drawn?.terms ?? .none)
         }
     }
 }
@@ -34,6 +35,7 @@ private struct MigratingClient {
     let firing: Int
     var step = RandomMigration.Step(statements: [])
     var recipe: MigrationRecipe?
+    var drawn: MigrationGrammar.Transaction?
     /// The statements are the scenario's own, and not generated.
     var isScripted = false
 
@@ -46,7 +48,8 @@ private struct MigratingClient {
         case .random(let seed):
             let files = simulation.scenario.schema + AgentTables.ofConsul
             var migration = RandomMigration(
-                schema: DeclaredSchema(tables: try store.schemaInForce().tables.filter { !MigrationRecipe.owns($0) }),
+                schema: DeclaredSchema(
+                    tables: try store.schemaInForce().tables.filter { !MigrationRecipe.owns($0) && !MigrationGrammar.owns($0) }),
                 protecting: files.flatMap(\.tableNames) + AgentTables.all.map(\.name),
                 random: Random(seed: seed).fork("node", UInt64(host.index)))
             step = migration.step(mark: mark)
@@ -54,6 +57,13 @@ private struct MigratingClient {
             var random = Random(seed: seed).fork("node", UInt64(host.index))
             let recipe = try MigrationRecipe(for: store, wall: host.wall.nanoseconds / 1_000_000, random: &random)
             (self.recipe, step.statements) = (recipe, recipe.statements(mark: mark))
+        case .grammar(let seed):
+            var grammar = MigrationGrammar(schema: try store.declaredSchema(), seed: seed)
+            let drawn = try grammar.draw(firing: firing, host: host.index, hosts: simulation.hosts.count) {
+                [process] sql throws(StoreError) in
+                try process.rows(of: Statement(sql)).compactMap { if case .integer(let mark) = $0[0] { Int(mark) } else { nil } }
+            }
+            (self.drawn, step.statements) = (drawn, drawn.statements)
         }
     }
 
@@ -75,6 +85,7 @@ private struct MigratingClient {
         if isScripted { simulation.agents?.recovery.accepted(.ddl, by: host) }
         simulation.chargeSyncs(to: host)
         if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
+        if let drawn, let version = outcome.version { simulation.agents?.serial.committed(drawn, version: version, seen: seen, at: host) }
         // The checks read the store, which a disk fault may prevent. The transaction must be announced in any case.
         if let recipe {
             try? simulation.agents?.migrations.committed(recipe, mark: mark, outcome, seen: seen, old: old, unseen: unseen, at: host)
@@ -86,6 +97,7 @@ private struct MigratingClient {
 
     func failed(_ error: StoreError) {
         if let recipe { simulation.agents?.migrations.failed(recipe, error, at: host) }
+        if let drawn, error.isOfStorage { simulation.agents?.serial.mayHaveCommitted(drawn) }
         if isScripted { simulation.referee.noteRefusal(of: firing, "node:\(host.index) refused it: \(error)") }
         // A statement of the scenario that cannot be parsed would fail at every node.
         if error.isRefusedMigration || isScripted && simulation.scenario.origin != nil && !error.isOfStorage, error.detail?.kind != .syntax

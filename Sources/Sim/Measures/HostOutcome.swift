@@ -13,6 +13,7 @@ package struct HostOutcome: Sendable {
     package var migrationRetries: UInt64 = 0
     package var unseenWrites: UInt64 = 0
     package var revertedColumns: UInt64 = 0
+    package var serialRows: UInt64 = 0
     package var conflicts: UInt64 = 0
     package var splitTransactions: UInt64 = 0
     package var sharedSyncs: UInt64 = 0
@@ -58,6 +59,7 @@ package struct HostOutcome: Sendable {
         metric("host.migration_retries", "migrations that met another one or unseen writes, and ran again") { $0.migrationRetries },
         metric("host.unseen_writes", "transactions that the hosts report as unseen by a drop at the end") { $0.unseenWrites },
         metric("host.reverted_columns", "drops of columns that `random-migration` reverted") { $0.revertedColumns },
+        metric("host.serial_rows", "rows of `random-history` that were compared with SQLite") { $0.serialRows },
         metric("host.conflicts", "writes of workloads to a row whose previous write the host did not have") { $0.conflicts },
         metric("host.split_transactions", "transactions of more than one chunk") { $0.splitTransactions },
         metric("host.shared_syncs", "interactive transactions that shared the sync of an earlier one") { $0.sharedSyncs },
@@ -117,6 +119,7 @@ package enum HostCheck: String, CaseIterable, Sendable {
     case templates = "templates end at the current rows"
     case wholeMigrations = "reads show whole migrations"
     case migratedWrites = "migrations keep or report writes"
+    case serialMigrations = "migrations are serial or reported"
     case caughtUpMigrations = "migrations wait for catch-up"
     case revertedValues = "a revert restores all values"
     case newDefinitions = "statements see new definitions"
@@ -156,6 +159,8 @@ package enum HostCheck: String, CaseIterable, Sendable {
         case .watchers: ("a blocking query returns when its host has another answer", "a blocking query missed a change")
         case .wholeMigrations: ("a host shows a transaction’s DDL and its rows together", "a read showed a part of a migration")
         case .migratedWrites: ("an acknowledged write survives a migration, or is reported", "a migration lost a write in silence")
+        case .serialMigrations:
+            ("migrations give the rows of a serial run, or a host reports why not", "a migration’s result or its report was wrong")
         case .caughtUpMigrations: ("a host drops data only once it has caught up", "a host dropped data before it had caught up")
         case .revertedValues: ("a revert restores every value that the drop had seen", "a revert left values out")
         case .newDefinitions:

@@ -30,6 +30,10 @@ struct UnseenWrites {
             let subject = entry.discard.subject
             let isStored = replica.catalog.has(DroppedName(table: subject.table, column: subject.column))
             if !isStored, entry.isRepeated { try reviewArchive(of: entry) }
+            // Another migration of the table counts as a write to it, because its drops and renames have no rows.
+            for (discard, rival) in discards.concurrentMigrations(of: entry) where !discards.isSettled(rival.origin, for: discard.subject) {
+                try insert(nil, of: rival.origin, writtenAt: rival.milliseconds, for: discard)
+            }
             if changesTables, entry.absent.contains(replica.actor), try Bookkeeping.readMeta(connection, appliedKey(subject)) == nil {
                 try Bookkeeping.writeMeta(connection, appliedKey(subject), Int64(try replica.upcomingVersion()))
             }
@@ -151,24 +155,26 @@ struct UnseenWrites {
             ? value != .null : !value.isIdentical(to: discard.fill) && (isEarlier || !discard.hasOtherDefault)
     }
 
-    private func insert(_ changeset: Changeset, of version: ActorVersion, writtenAt: Int64, for discard: Discard) throws(StoreError) {
-        guard replica.options.sharedSchema.mutant != .unseenWritesIgnored else { return }
+    /// - Parameter changeset: one row, or nil for a migration as a whole.
+    private func insert(_ changeset: Changeset?, of version: ActorVersion, writtenAt: Int64, for discard: Discard) throws(StoreError) {
+        let mutant = replica.options.sharedSchema.mutant
+        guard mutant != .unseenWritesIgnored, mutant != .rivalsIgnored || changeset != nil else { return }
         try createTable()
         let used = try connection.integer("SELECT coalesce((SELECT total FROM \(Self.table) ORDER BY id DESC LIMIT 1), 0)")
-        guard let row = changeset.rows.first else { return }
+        let row = changeset?.rows.first
         if used >= 2 * Self.byteLimit {
             // Each discard still gets one entry, so that it is reported.
             let known = "SELECT EXISTS (SELECT 1 FROM \(Self.table) WHERE discard = \(Value.blob(discard.bytes).literal))"
             guard try connection.integer(known) == 0 else { return }
         }
-        let (key, content) = used < Self.byteLimit ? (row.key, ChangesetCodec.encode(changeset)) : ([], [])
+        let (key, content) = used < Self.byteLimit ? (row?.key ?? [], changeset.map { ChangesetCodec.encode($0) } ?? []) : ([], [])
         let insert = try connection.statement("INSERT OR IGNORE INTO \(Self.table) VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)")
         try insert.bind(1, blob: discard.bytes)
         try insert.bind(2, blob: version.actor.bytes)
         try insert.bind(3, version.version)
         try insert.bind(4, blob: key)
         // A large row arrives in several chunks.
-        try insert.bind(5, content.isEmpty ? 0 : row.cells.first?.sequence ?? row.sentinel?.sequence ?? 0)
+        try insert.bind(5, content.isEmpty ? 0 : row?.cells.first?.sequence ?? row?.sentinel?.sequence ?? 0)
         try insert.bind(6, writtenAt)
         try insert.bind(7, blob: content)
         try insert.bind(8, used + Int64(Self.entryBytes + content.count))
@@ -225,7 +231,8 @@ struct UnseenWrites {
         while try rows.step() {
             guard let (discard, version) = Self.heading(of: rows), !discards.isSettled(version, for: discard.subject) else { continue }
             let write = UnseenWrite(
-                number: rows.integer(3), summary: UnseenWriteSummary(discard), version: version, writtenAt: rows.integer(4))
+                number: rows.integer(3), summary: UnseenWriteSummary(discard), version: version, writtenAt: rows.integer(4),
+                isOfMigration: discards.origins.contains(version))
             guard try body(discard, write, try? ChangesetCodec.decode(rows.blob(5))) else { return }
         }
     }

@@ -67,7 +67,9 @@ package struct UnseenWrite: Hashable, Sendable {
     package var version: ActorVersion
     /// Milliseconds since 1970.
     package var writtenAt: Int64
-    /// Nil if the limit on the kept writes was reached, so that only the version is known.
+    /// The version is another migration.
+    package var isOfMigration = false
+    /// Nil for such a migration as a whole, and if the limit on the kept writes was reached.
     package var row: Row?
 
     package struct Row: Hashable, Sendable {

@@ -42,7 +42,8 @@ struct MigrationCommit {
         let isSupported = state.support == .complete || state.support == .unknown && isMarked
         let (lease, writtenIDs) = (MigrationLease(replica: replica), written.map { folded($0.wireID) })
         let used = try usedTables(of: transaction, written: writtenIDs)
-        let discards = try discards(of: transaction, used: used, withDroppedValues: translated.withDroppedValues)
+        let watched = replica.options.sharedSchema.mutant == .rewritesUnwatched ? [] : used
+        let discards = try discards(of: transaction, used: watched, withDroppedValues: translated.withDroppedValues)
         if state.isBehind, discards.contains(where: { $0.subject.conversion == nil || !$0.subject.column.isEmpty }) {
             throw DDLRunner.behind("drop or convert data")
         }
@@ -83,6 +84,7 @@ struct MigrationCommit {
     /// The ids of the application's tables that a migration has read, written or renamed. A name in a statement's text counts as a read.
     private func usedTables(of transaction: SchemaTransaction, written: [String]) throws(StoreError) -> BytewiseSet {
         guard let client = state.client, client.isMigration || !written.isEmpty else { return [] }
+        if replica.options.sharedSchema.mutant == .readsUnwatched { return BytewiseSet(written) }
         var names = client.earlierReads?.tables ?? []
         for text in client.texts ?? [] { names.formUnion(PostponedRebuilds.names(in: text).sorted()) }
         let declarations = try replica.declarations()

@@ -152,10 +152,12 @@ struct DiscardRecord {
 
 /// All discards that a node knows, and the versions that each has accounted for.
 struct Discards {
+    /// A discard, with the version that made it and the versions that its host had applied.
+    typealias Change = (discard: Discard, origin: ActorVersion, seen: VersionSets, milliseconds: Int64)
+
     /// All that is known about one subject.
     struct Entry {
-        /// Each change that has discarded it, with the versions that its host had applied.
-        fileprivate var changes: [(discard: Discard, origin: ActorVersion, seen: VersionSets)] = []
+        fileprivate var changes: [Change] = []
         /// The versions that need no attention.
         fileprivate(set) var settled = VersionSets()
         /// See `DiscardRecord.absent`. Never iterated.
@@ -187,6 +189,8 @@ struct Discards {
     /// that went ahead without an actor.
     private(set) var watched: BytewiseDictionary<[Entry]> = [:]
     private var subjects: [Discard.Subject] = []
+    /// The versions of the migrations. Never iterated.
+    private(set) var origins = Set<ActorVersion>()
     /// The tables whose drop was reverted.
     private var restored = BytewiseSet()
 
@@ -202,7 +206,8 @@ struct Discards {
                     entries[subject]?.changes[place].seen.insert(record.seen)
                 } else {
                     if entries[subject] == nil { subjects.append(subject) }
-                    entries[subject, default: Entry()].changes.append((discard, record.origin, record.seen))
+                    entries[subject, default: Entry()].changes.append((discard, record.origin, record.seen, record.milliseconds))
+                    origins.insert(record.origin)
                 }
                 if discard.isAmbiguous { entries[subject]?.absent.formUnion(record.absent) }
             }
@@ -220,6 +225,16 @@ struct Discards {
     }
 
     subscript(subject: Discard.Subject) -> Entry? { entries[subject] }
+
+    /// The migrations of an entry's table that have not seen each other, where one of the two has made the entry. Each is paired with the
+    /// other's discard.
+    func concurrentMigrations(of entry: Entry) -> [(discard: Discard, rival: Change)] {
+        let others = subjects.filter { $0.table === entry.discard.subject.table }.flatMap { entries[$0]?.changes ?? [] }
+        return entry.changes.flatMap { change in
+            others.filter { $0.origin != change.origin && !$0.seen.contains(change.origin) && !change.seen.contains($0.origin) }
+                .flatMap { [(change.discard, $0), ($0.discard, change)] }
+        }
+    }
 
     /// The discards that went ahead without an actor, which has not confirmed since that it has applied them.
     func awaitingConfirmation(by actor: ActorID) -> [Discard] {

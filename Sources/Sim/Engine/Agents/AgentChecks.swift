@@ -13,6 +13,7 @@ final class AgentChecks {
     let tokens: TokenChecker
     let drops: DropChecker
     let migrations: MigrationChecker
+    let serial: SerialChecker
     let handovers: HandoverChecker
     let reads: ReadChecker
     let positions: PositionChecker
@@ -45,7 +46,7 @@ final class AgentChecks {
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts, mayDiffer: mayDiffer))
         (tokens, drops) = (TokenChecker(findings), DropChecker(findings, hosts: hosts))
         migrations = MigrationChecker(findings, scenario: scenario, hosts: hosts)
-        handovers = HandoverChecker(findings, hosts: hosts)
+        (serial, handovers) = (SerialChecker(findings, hosts: hosts), HandoverChecker(findings, hosts: hosts))
         reads = ReadChecker(findings, scenario: scenario, hosts: hosts, oracle: oracle)
         recovery = RecoveryChecker(findings, scenario: scenario)
         positions = PositionChecker(findings, hosts: hosts)
@@ -162,6 +163,7 @@ final class AgentChecks {
         recovery.finish(members: running)
         drops.finish(members: running)
         migrations.finish(members: running.filter(reads.canRead))
+        serial.finish(members: running.filter(reads.canRead))
         for host in running {
             keys.checkKeys(of: host)
             findings.outcome.retiredRanges += UInt64(host.process?.agent?.identities.ownRanges.count(where: \.isRetired) ?? 0)

@@ -14,7 +14,7 @@ struct LastingProblem {
     static func all(in scenario: Scenario) -> [LastingProblem] {
         func has(_ kinds: String...) -> Bool { scenario.faults.contains { kinds.contains($0.kind) } }
         let hasExpiredDeletions = scenario.hasAbsence(beyond: .tombstones)
-        let changesSchema = has("random-ddl", "random-migration", "random-drop")
+        let changesSchema = has("random-ddl", "random-migration", "random-history", "random-drop")
         let table: [(kind: HealthProblem.Kind, subject: String, isPossible: Bool, knownFault: KnownFault?)] = [
             (.other, "twin", has("clone"), nil),
             (.clock, "", has("clock-skew", "clock-step"), nil),

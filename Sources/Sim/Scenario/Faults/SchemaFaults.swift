@@ -24,6 +24,8 @@ package struct MigrationAction: FaultAction {
         case random(seed: UInt64)
         /// The same for a `MigrationRecipe`.
         case recipe(seed: UInt64)
+        /// The same for the `MigrationGrammar`.
+        case grammar(seed: UInt64)
     }
 
     package let nodes: [Int]
@@ -68,6 +70,12 @@ extension FaultKind {
             keys: [.select], lasts: false, engines: [.sim, .live]
         ) { planning in
             planning.whole(MigrationAction(nodes: planning.nodes(), source: .recipe(seed: planning.random.next())))
+        },
+        FaultKind(
+            "random-history", "each of the nodes writes a row of its own, or runs a random migration", keys: [.select], lasts: false,
+            engines: [.sim]
+        ) { planning in
+            planning.whole(MigrationAction(nodes: planning.nodes(), source: .grammar(seed: planning.random.next())))
         },
     ]
 }

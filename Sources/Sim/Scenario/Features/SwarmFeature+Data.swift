@@ -111,15 +111,21 @@ extension SwarmFeature {
 
     static let controllers: [SwarmFeature] = [
         SwarmFeature(
-            name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "ddl"],
+            name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "random-history", "ddl"],
             bits: ["sharedSchema", "migrations", "leaseStages"],
             recordKinds: ["schema", "schema_history", "schema_seen"],
             metrics: [
                 "host.refused_ddl", "host.migration_leases", "host.migration_retries", "host.unseen_writes", "host.reverted_columns",
+                "host.serial_rows",
             ], exclusions: oneKindOfSchema
         ) { draw in
-            draw.repeatedly("random-ddl", every: .seconds(2))
-            draw.repeatedly("random-migration", every: .seconds(2), ("select", "2 random"))
+            // Together, their migrations would hold the writes of a troubled cluster most of the time.
+            if draw.pick(true, false) {
+                draw.repeatedly("random-history", every: .milliseconds(400), ("select", "2 random"))
+            } else {
+                draw.repeatedly("random-ddl", every: .seconds(2))
+                draw.repeatedly("random-migration", every: .seconds(2), ("select", "2 random"))
+            }
             // A version without the cells of a dropped column waits 30 seconds for a peer that has them.
             draw.settle(within: .seconds(70))
             draw.fault("ddl", [("sql", #"["CREATE INDEX IF NOT EXISTS items_name ON items (name)"]"#)])

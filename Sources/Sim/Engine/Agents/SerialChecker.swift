@@ -1,0 +1,98 @@
+import PatinaProtocol
+import PatinaSimMeasures
+import PatinaSimScenario
+import PatinaStore
+
+/// Compares the tables of `MigrationGrammar` with the `SerialOracle`. Each difference must follow from a write or a migration that a host
+/// reports as unseen, and none is reported unless a fault was near.
+final class SerialChecker {
+    private struct Entry {
+        let commit: SerialOracle.Commit
+        let host: Int
+        /// The host's `SimulatedHost.writer` at the time.
+        let writer: Int
+        /// No fault had affected any host for a while.
+        let isCalm: Bool
+
+        var mark: Int? { if case .write(let mark) = commit.transaction.kind { mark } else { nil } }
+    }
+
+    private let findings: AgentFindings
+    private let hosts: [SimulatedHost]
+    private var entries: [Entry] = []
+    /// The transactions that may or may not have committed, or that replicated as in release 0.5.0.
+    private var doubtful: [MigrationGrammar.Transaction.Kind] = []
+
+    private var history: FaultHistory { findings.history }
+
+    init(_ findings: AgentFindings, hosts: [SimulatedHost]) { (self.findings, self.hosts) = (findings, hosts) }
+
+    /// - Parameter seen: the host's ledger before the transaction.
+    func committed(_ transaction: MigrationGrammar.Transaction, version: UInt64, seen: VersionLedger, at host: SimulatedHost) {
+        if transaction.kind == .migration, host.process?.store?.migrations.support == .lacking { doubtful.append(.migration) }
+        let isCalm = hosts.allSatisfy { host in
+            let past = history[host]
+            return [history.peersWorkSince(of: host), past.holdsTablesAt, past.thinLinkAt, past.forgottenAt].allSatisfy {
+                history.isPast($0)
+            }
+        }
+        let commit = SerialOracle.Commit(transaction: transaction, version: ActorVersion(host.identity, version), seen: seen)
+        entries.append(Entry(commit: commit, host: host.index, writer: host.writer, isCalm: isCalm))
+    }
+
+    func mayHaveCommitted(_ transaction: MigrationGrammar.Transaction) { doubtful.append(transaction.kind) }
+
+    func finish(members: [SimulatedHost]) {
+        guard !entries.isEmpty, let first = members.first, let process = first.process, let store = process.store else { return }
+        let reported = Set(members.flatMap(\.unseenWrites).map(\.version))
+        checkReports(reported)
+        for entry in entries where !isIntact(entry, members) { doubtful.append(entry.commit.transaction.kind) }
+        do throws(StoreError) {
+            let oracle = try SerialOracle(entries.map(\.commit))
+            let isInForce =
+                !doubtful.contains(.migration) && !doubtful.contains(.additive) && !oracle.isAmbiguous && !history.hasExpiredTombstones
+            guard findings.count(.serialMigrations, isInForce: isInForce) else { return }
+            let tables = try store.declaredSchema().visibleTables.filter { $0.name.hasPrefix(MigrationGrammar.prefix) }
+            let found = try SerialOracle.Content(tables: tables.map { ($0.name, $0.columns.map(\.name)) }) { sql throws(StoreError) in
+                try process.rows(of: Statement(sql))
+            }
+            compare(found, with: oracle.content, reported: entries.filter { reported.contains($0.commit.version) })
+        } catch {
+            findings.violated(.serialMigrations, "the tables of node:\(first.index) cannot be compared: \(error)")
+        }
+    }
+
+    private func compare(_ found: SerialOracle.Content, with expected: SerialOracle.Content, reported: [Entry]) {
+        func differs(_ what: String, _ found: [String], _ expected: [String], mark: Int?) {
+            let detail = "the hosts have \(what) \(found), and a serial run has \(expected)"
+            guard reported.contains(where: { $0.mark == nil || $0.mark == mark }) else {
+                return findings.violated(.serialMigrations, "no host reports why " + detail)
+            }
+            findings.allow(.serialMigrations, ifReported: .unseenWrites, since: findings.clock.now, detail)
+        }
+        guard found.tables == expected.tables else { return differs("the tables", found.tables, expected.tables, mark: nil) }
+        for mark in Set(found.marks + expected.marks).sorted() where !doubtful.contains(.write(mark: mark)) {
+            findings.outcome.serialRows += 1
+            if found[mark] != expected[mark] { differs("for k = \(mark) the rows", found[mark], expected[mark], mark: mark) }
+        }
+    }
+
+    private func checkReports(_ reported: Set<ActorVersion>) {
+        guard !doubtful.contains(.migration) else { return }
+        let troubled = entries.filter { !$0.isCalm && $0.commit.transaction.kind == .migration }.map(\.commit)
+        for entry in entries where entry.isCalm && reported.contains(entry.commit.version) && hosts[entry.host].writer == entry.writer {
+            guard troubled.allSatisfy({ $0.saw(entry.commit) || entry.commit.saw($0) }) else { continue }
+            findings.violated(
+                .serialMigrations, "version \(entry.commit.version.version) of node:\(entry.host) is reported as unseen without a fault")
+        }
+    }
+
+    /// Whether all members have a transaction as it was written. A write also needs its host, which may be the only one to report it.
+    private func isIntact(_ entry: Entry, _ members: [SimulatedHost]) -> Bool {
+        let (host, version) = (hosts[entry.host], entry.commit.version)
+        guard members.allSatisfy({ $0.has(version) }), !history.ambiguous.includes(version), !history.endangered.includes(version) else {
+            return false
+        }
+        return entry.mark == nil || host.writer == entry.writer && !host.hasLostData && members.contains { $0 === host }
+    }
+}

@@ -18,6 +18,7 @@ package enum HostMutant: String, Hashable, Sendable {
     case migrationsSplit = "migrations-split"
     case unseenWritesIgnored = "unseen-writes-ignored"
     case versionTablesIgnored = "version-tables-ignored"
+    case definitionsLag = "definitions-lag"
     case readsUnwatched = "reads-unwatched"
     case rewritesUnwatched = "rewrites-unwatched"
     case rivalsIgnored = "rivals-ignored"

@@ -30,6 +30,7 @@ package struct SharedSchemaOptions: Hashable, Sendable {
     /// A guard that is switched off, under the name of its `HostMutant`.
     package enum Mutant: String, Sendable {
         case unseenWritesIgnored = "unseen-writes-ignored"
+        case definitionsLag = "definitions-lag"
         case readsUnwatched = "reads-unwatched"
         case rewritesUnwatched = "rewrites-unwatched"
         case rivalsIgnored = "rivals-ignored"

@@ -34,7 +34,8 @@ struct PostponedRebuilds {
     /// alias with the name of such a table causes a needless rebuild, but never a wrong result.
     func needed(by statement: Statement) throws(StoreError) -> [String] {
         // A migration must see the previous one.
-        let tables = try all(includesEarlier: replica.shared.client?.isMigration == true)
+        let includesEarlier = replica.shared.client?.isMigration == true && replica.options.sharedSchema.mutant != .definitionsLag
+        let tables = try all(includesEarlier: includesEarlier)
             .filter { !$0.new.isHidden && replica.shared.failures[$0.new.id] == nil }
         guard !tables.isEmpty, replica.options.sharedSchema.mutant != .rebuildsPostponed else { return [] }
         let (names, schema) = (Self.names(in: statement.sql), try replica.declarations().schema)

@@ -66,6 +66,7 @@ final class AgentChecks {
         history.started(host)
         availability.started(host)
         recovery.started(host)
+        identities.started(host)
     }
 
     /// - Parameter isClients: a workload sent the transaction, and not a controller or an operator.

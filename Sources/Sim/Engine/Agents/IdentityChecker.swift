@@ -30,6 +30,13 @@ final class IdentityChecker {
         inserts[Issue(sequence: sequence, value: value)] = outcome.version.map { ActorVersion(host.identity, $0) }
     }
 
+    /// A range that a rollback has removed from the files is like any other, and a host may happen to claim it again.
+    func started(_ host: SimulatedHost) {
+        guard host.rollbacks > 0, let ranges = host.process?.agent?.identities.ownRanges else { return }
+        // unordered: the result is a dictionary too.
+        users[host.identity] = users[host.identity]?.filter { start, _ in ranges.contains { $0.values.lowerBound == start } }
+    }
+
     func instantiated(_ actor: ActorID, at host: SimulatedHost) {
         guard !instances.insert(actor).inserted else { return }
         findings.violated(.identities, "node:\(host.index) has the same actor ID as another instance of its image")

@@ -60,9 +60,12 @@ struct SerialOracle {
         try database.execute(MigrationGrammar.versionTableCreation)
         for place in commits.indices.sorted(by: { (ranks[$0], $0) < (ranks[$1], $1) }) {
             try database.execute("BEGIN")
-            // A migration that has run twice fails here, as it would have in one database.
-            let script = commits[place].transaction.plainStatements.joined(separator: "; ")
-            if (try? database.execute(script + "; COMMIT")) == nil { database.rollBack() }
+            do throws(StoreError) {
+                for statement in commits[place].transaction.plainStatements + ["COMMIT"] { try database.execute(statement) }
+            } catch {
+                // A migration that has run twice fails here, as it would have in one database.
+                database.rollBack()
+            }
         }
         func query(_ sql: String) throws(StoreError) -> [[Value]] {
             let statement = try database.prepareUncached(sql)

@@ -105,11 +105,17 @@ final class GuardedRenderer: TemplateDatabase {
         return !state.isOutOfDate
     }
 
-    /// Waits a limited time for a hold to end.
+    /// Waits a limited time for a hold to end, or for rows that the agent cannot give at present.
     func renderSoon(_ renderer: TemplateRenderer, print: @escaping (String) -> Void) throws(TemplateError) -> String {
         let (deadline, pause) = (Instant.now + RenderingHold.onceTimeout, TemplateSignal())
         while true {
-            switch try render(renderer, print: print) {
+            let outcome: Outcome
+            do throws(TemplateError) { outcome = try render(renderer, print: print) } catch {
+                guard lackedRows, Instant.now < deadline else { throw error }
+                _ = pause.wait(until: .now + RenderingHold.pollInterval * 5)
+                continue
+            }
+            switch outcome {
             case .text(let text): return text
             case .held(let hold):
                 while hold.lasts(at: client) {

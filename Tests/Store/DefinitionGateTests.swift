@@ -9,6 +9,7 @@ import Testing
 @Suite struct DefinitionGateTests {
     private static let unaffected = [
         "SELECT count(*) FROM users", "SELECT * FROM other WHERE note = 'users'", "DELETE FROM users WHERE id = 1",
+        "SELECT *, note AS users FROM other",
     ]
 
     private func guarded(_ name: String) throws -> MigrationTests.Cluster {
@@ -33,7 +34,7 @@ import Testing
                     "SELECT * FROM users", "SELECT u.* FROM 'users' u", "SELECT name__dropped FROM users",
                     "INSERT INTO users VALUES (70, 1)",
                     "INSERT INTO other SELECT * FROM main.users", "SELECT name FROM pragma_table_info('users')",
-                    "DELETE FROM users RETURNING *", "SELECT 1 FROM users NATURAL JOIN other",
+                    "DELETE FROM users RETURNING *", "SELECT 1 FROM users NATURAL JOIN other", "SELECT * FROM other, (users)",
                 ], ["INSERT INTO users (id, cents) VALUES (70, 1)", "UPDATE users SET cents = cents * 2"]
             ),
             (

@@ -173,3 +173,8 @@ def test_outdated_expression(workspace: Workspace) -> None:
     check_equal(client.query("SELECT id, a FROM q"), [[1, "7"]], "the other columns")
     client.execute("ALTER TABLE q DROP CONSTRAINT low", "ALTER TABLE q DROP COLUMN big", "UPDATE q SET a = 6")
     wait_until(lambda: not any(is_reported()), 60, "the problem is gone", 0.2)
+
+    hosts.psql("CREATE TABLE checked (id int PRIMARY KEY, n int CHECK (n > 0))")
+    refusal = client.transact(["ALTER TABLE checked ALTER n TYPE REAL"])
+    check(refusal.status != 200 and "on the PostgreSQL port" in refusal.text, refusal.text)
+    client.execute("INSERT INTO checked VALUES (1, 1)")

@@ -3,7 +3,7 @@ import PatinaPostgresTypes
 import PatinaStore
 
 /// Finds the stored expressions that were translated for another type of a column. A type change leaves them behind if it is concurrent
-/// with their creation, or if it does not come through the port.
+/// with their creation, or if an earlier release has accepted it over HTTP.
 extension DeclaredTable {
     var outdatedExpressions: [OutdatedExpression] {
         var found: [OutdatedExpression] = []

@@ -53,7 +53,11 @@ extension Simulation {
     func scheduleSchemaWork(of host: SimulatedHost, hasFailed: Bool = false) {
         guard let store = host.process?.store, store.needsUpkeep || store.isResuming, !host.isSchemaWorkScheduled else { return }
         host.isSchemaWorkScheduled = true
-        let turn = store.needsUpkeep && !hasFailed ? write(at: host) : clock.now + Self.resumptionPollInterval
+        var turn = store.needsUpkeep && !hasFailed ? write(at: host) : clock.now + Self.resumptionPollInterval
+        // The few rows of `random-history` stand for large tables, whose rebuild lasts until the next migrations.
+        if store.migrations.isRebuilding, scenario.faults.contains(where: { $0.kind == "random-history" }) {
+            turn = turn + .milliseconds(700)
+        }
         timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }
 

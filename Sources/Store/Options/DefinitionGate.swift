@@ -43,7 +43,7 @@ package struct DefinitionGap: Equatable, Sendable {
 
     fileprivate func affects(_ statement: StatementOutline) -> Bool {
         if !linked.isDisjoint(with: statement.inserted + statement.updated + statement.deleted) { return true }
-        guard !names.isDisjoint(with: statement.names) else { return false }
+        guard !names.isDisjoint(with: statement.tables) else { return false }
         if isTotal || !changed.isDisjoint(with: statement.names) || statement.hasAllColumns && !changed.isEmpty { return true }
         if !names.isDisjoint(with: statement.inserted) {
             let listed = statement.insertedColumns
@@ -72,12 +72,16 @@ extension [DefinitionGap] {
 }
 
 /// What the text of a statement shows of the tables and columns that it uses. SQLite cannot tell, because it cannot compile a statement
-/// that uses a column which a rebuild adds. A name counts for every table and column that has it.
+/// that uses a column which a rebuild adds. A name counts for every column that has it.
 private struct StatementOutline {
-    private static let beforeTable: Set<String> = ["FROM", "JOIN", "INTO", "UPDATE", "."]
+    private static let beforeTable: Set<String> = [
+        "FROM", "JOIN", "INTO", "UPDATE", "IN", "ABORT", "FAIL", "IGNORE", "REPLACE", "ROLLBACK",
+    ]
     private static let beforeStar: Set<String> = ["SELECT", "DISTINCT", "ALL", "RETURNING", ",", "."]
 
     var names: [String] = []
+    /// The names that stand where a table may.
+    var tables: [String] = []
     /// It uses columns without naming them.
     var hasAllColumns = false
     /// The tables that it writes.
@@ -95,12 +99,16 @@ private struct StatementOutline {
         func table(at place: Int) -> Int { word(place + 1) == "." ? place + 2 : place }
         let isPragma = words.contains { $0 == "PRAGMA" || $0.hasPrefix("PRAGMA_") }
         hasAllColumns = isPragma || words.contains("NATURAL")
+        let firstFrom = words.firstIndex(of: "FROM") ?? words.count
+        func mayBeTable(_ place: Int) -> Bool {
+            let before = word(place - 1)
+            if before == "." { return place > 1 && name(place - 2) == "main" }
+            return isPragma || Self.beforeTable.contains(before) || place > firstFrom && (before == "," || before == "(")
+        }
         for (place, token) in tokens.enumerated() {
-            switch token.kind {
-            case .word, .quotedName: names.append(name(place))
-            case .string where isPragma || Self.beforeTable.contains(word(place - 1)): names.append(name(place))
-            default: break
-            }
+            let isName = token.kind == .word || token.kind == .quotedName
+            if isName || token.kind == .string && (isPragma || word(place - 1) == ".") { names.append(name(place)) }
+            if isName || token.kind == .string, mayBeTable(place) { tables.append(name(place)) }
             switch words[place] {
             case "*" where Self.beforeStar.contains(word(place - 1)): hasAllColumns = true
             case "DELETE": deleted.append(name(table(at: place + 2)))

@@ -20,6 +20,17 @@ package struct OutdatedExpression: Sendable {
 
     fileprivate static let provider = Mutex<Provider?>(nil)
 
+    /// A table with such an expression refuses writes, so DDL must not leave a new one.
+    static func refuseNew(in new: DeclaredTable, since old: DeclaredTable) throws(StoreError) {
+        guard !new.isHidden, let find = provider.withLock({ $0 })?.find, case let found = find(new), found.count > find(old).count,
+            let first = found.first
+        else { return }
+        throw StoreError(
+            StoreErrorDetail(.unsupported),
+            "the \(first.object) of table \(new.name) was created for the present type of column \(first.input): change the type on the "
+                + "PostgreSQL port, or drop that object first")
+    }
+
     /// Only the port knows its types, so it provides the rule together with `ExpressionFunctions`.
     package static func provide(_ find: @escaping Finder) { provider.withLock { $0 = Provider(find: find) } }
 }

@@ -30,6 +30,10 @@ struct MigrationCommit {
             let remedy = ": drop the tables that you no longer need. They stop counting when db.drop_retention has passed"
             try ClusterRecordTable.checkGrowth(of: .schema, from: transaction.usage, replica.connection, remedy: remedy)
         }
+        for id in transaction.tables {
+            guard let old = transaction.original.table(id: id), let new = try replica.declarations().table(id: id) else { continue }
+            try OutdatedExpression.refuseNew(in: new, since: old)
+        }
         let translated = try CaptureTranslator(replica, transaction)
         let written = WriteLog.counts(of: translated.data.events).map { replica.catalog.tables[$0.table] }
         var end = End(first: translated.records, writtenTables: BytewiseSet(written.map(\.name)))

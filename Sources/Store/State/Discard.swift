@@ -229,9 +229,11 @@ struct Discards {
     /// The migrations of an entry's table that have not seen each other, where one of the two has made the entry. Each is paired with the
     /// other's discard.
     func concurrentMigrations(of entry: Entry) -> [(discard: Discard, rival: Change)] {
+        // A purge repeats the record of its drop, under the same id and without a lease.
         let others = subjects.filter { $0.table === entry.discard.subject.table }.flatMap { entries[$0]?.changes ?? [] }
         return entry.changes.flatMap { change in
-            others.filter { $0.origin != change.origin && !$0.seen.contains(change.origin) && !change.seen.contains($0.origin) }
+            others.filter { $0.discard.changeID != change.discard.changeID && $0.origin != change.origin }
+                .filter { !$0.seen.contains(change.origin) && !change.seen.contains($0.origin) }
                 .flatMap { [(change.discard, $0), ($0.discard, change)] }
         }
     }

@@ -113,6 +113,7 @@ final class AgentChecks {
         history.sample()
         drops.checkPeriodically()
         removedWrites.checkPeriodically()
+        serial.checkPeriodically(readable: hosts.filter { $0.isUp && reads.canRead($0) })
         let failing = services?.checkPeriodically()
         for host in hosts where !host.isUp || host.pausedBy > 0 { recovery.check(host, problems: nil) }
         for host in hosts where host.isUp && !host.isStalled {

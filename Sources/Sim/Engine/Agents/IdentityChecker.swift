@@ -71,7 +71,9 @@ final class IdentityChecker {
         let detail = "node:\(host.index) issued the value \(value) of \(sequence), which node:\(earlier.host) had issued before"
         if earlier.actor == host.identity {
             // A host that is ready has asked the peers that it could reach, but another one may have the lost writes.
-            let couldNotKnow = host.isFirst || host.isReady && findings.history.peersWorkSince(of: host) >= host.upSince
+            // One that has not caught up claims a new range at random, which may be one that the rollback has removed from its files.
+            let isBlind = host.process?.core.controllers?.view.hasCaughtUp == false
+            let couldNotKnow = host.isFirst || isBlind || host.isReady && findings.history.peersWorkSince(of: host) >= host.upSince
             guard earlier.host == host.index, earlier.rollbacks < host.rollbacks, couldNotKnow else {
                 return findings.violated(.identities, detail)
             }

@@ -20,6 +20,7 @@ struct LastingProblem {
             (.clock, "", has("clock-skew", "clock-step"), nil),
             (.differingRows, "repaired", has("foreign-write"), nil),
             (.unapplied, Symptom.unseenSubject, changesSchema, nil),
+            (.unapplied, Symptom.rest, changesSchema, nil),
             (.other, Symptom.lostRevertSubject, changesSchema, nil),
             (.other, Symptom.identitiesSubject, has("random-serial"), nil),
             (.other, Symptom.lateKeysSubject, has("random-kv"), nil),

@@ -17,9 +17,13 @@ final class SerialChecker {
         var mark: Int? { if case .write(let mark) = commit.transaction.kind { mark } else { nil } }
     }
 
+    private static let interval = Duration.seconds(2)
+
     private let findings: AgentFindings
     private let hosts: [SimulatedHost]
     private var entries: [Entry] = []
+    private var nextComparison = Instant.zero
+    private var comparedCount = 0
     /// The transactions that may or may not have committed, or that replicated as in release 0.5.0.
     private var doubtful: [MigrationGrammar.Transaction.Kind] = []
 
@@ -42,38 +46,54 @@ final class SerialChecker {
 
     func mayHaveCommitted(_ transaction: MigrationGrammar.Transaction) { doubtful.append(transaction.kind) }
 
+    /// A later migration may drop the evidence, so the tables are also compared whenever all hosts have applied everything.
+    ///
+    /// - Parameter readable: the hosts that run and whose stores can be read.
+    func checkPeriodically(readable: [SimulatedHost]) {
+        guard entries.count > comparedCount, findings.clock.now >= nextComparison, readable.count == hosts.count else { return }
+        let isAtRest = hosts.allSatisfy { host in
+            host.process?.store?.needsUpkeep == false && !host.isLeased && entries.allSatisfy { host.has($0.commit.version) }
+        }
+        guard isAtRest else { return }
+        (nextComparison, comparedCount) = (findings.clock.now + Self.interval, entries.count)
+        compare(hosts, isFinal: false)
+    }
+
     func finish(members: [SimulatedHost]) {
-        guard !entries.isEmpty, let first = members.first, let process = first.process, let store = process.store else { return }
-        let reported = Set(members.flatMap(\.unseenWrites).map(\.version))
-        checkReports(reported)
-        for entry in entries where !isIntact(entry, members) { doubtful.append(entry.commit.transaction.kind) }
+        guard !entries.isEmpty else { return }
+        checkReports(Set(members.flatMap(\.unseenWrites).map(\.version)))
+        compare(members, isFinal: true)
+    }
+
+    private func compare(_ members: [SimulatedHost], isFinal: Bool) {
+        guard let first = members.first, let process = first.process, let store = process.store else { return }
+        let doubtful = doubtful + entries.filter { !isIntact($0, members) }.map(\.commit.transaction.kind)
+        let versions = Set(members.flatMap(\.unseenWrites).map(\.version))
+        let reported = entries.filter { versions.contains($0.commit.version) }
+        func differs(_ what: String, _ found: [String], _ expected: [String], mark: Int?) {
+            let detail = "the hosts have \(what) \(found), and a serial run has \(expected)"
+            guard reported.contains(where: { $0.mark == nil || $0.mark == mark }) else {
+                return findings.violated(.serialMigrations, "no host reports why " + detail)
+            }
+            if isFinal { findings.allow(.serialMigrations, ifReported: .unseenWrites, since: findings.clock.now, detail) }
+        }
         do throws(StoreError) {
             let oracle = try SerialOracle(entries.map(\.commit))
             let isInForce =
                 !doubtful.contains(.migration) && !doubtful.contains(.additive) && !oracle.isAmbiguous && !history.hasExpiredTombstones
             guard findings.count(.serialMigrations, isInForce: isInForce) else { return }
             let tables = try store.declaredSchema().visibleTables.filter { $0.name.hasPrefix(MigrationGrammar.prefix) }
+            let expected = oracle.content
             let found = try SerialOracle.Content(tables: tables.map { ($0.name, $0.columns.map(\.name)) }) { sql throws(StoreError) in
                 try process.rows(of: Statement(sql))
             }
-            compare(found, with: oracle.content, reported: entries.filter { reported.contains($0.commit.version) })
-        } catch {
-            findings.violated(.serialMigrations, "the tables of node:\(first.index) cannot be compared: \(error)")
-        }
-    }
-
-    private func compare(_ found: SerialOracle.Content, with expected: SerialOracle.Content, reported: [Entry]) {
-        func differs(_ what: String, _ found: [String], _ expected: [String], mark: Int?) {
-            let detail = "the hosts have \(what) \(found), and a serial run has \(expected)"
-            guard reported.contains(where: { $0.mark == nil || $0.mark == mark }) else {
-                return findings.violated(.serialMigrations, "no host reports why " + detail)
+            guard found.tables == expected.tables else { return differs("the tables", found.tables, expected.tables, mark: nil) }
+            for mark in Set(found.marks + expected.marks).sorted() where !doubtful.contains(.write(mark: mark)) {
+                findings.outcome.serialRows += 1
+                if found[mark] != expected[mark] { differs("for k = \(mark) the rows", found[mark], expected[mark], mark: mark) }
             }
-            findings.allow(.serialMigrations, ifReported: .unseenWrites, since: findings.clock.now, detail)
-        }
-        guard found.tables == expected.tables else { return differs("the tables", found.tables, expected.tables, mark: nil) }
-        for mark in Set(found.marks + expected.marks).sorted() where !doubtful.contains(.write(mark: mark)) {
-            findings.outcome.serialRows += 1
-            if found[mark] != expected[mark] { differs("for k = \(mark) the rows", found[mark], expected[mark], mark: mark) }
+        } catch {
+            if isFinal { findings.violated(.serialMigrations, "the tables of node:\(first.index) cannot be compared: \(error)") }
         }
     }
 

@@ -29,7 +29,7 @@ struct SerialOracle {
                 self.tables.append("\(name) (\(columns.joined(separator: ", ")))")
                 for row in try query("SELECT \((["k"] + columns.map(quoted)).joined(separator: ", ")) FROM \(quoted(name))") {
                     let mark = if case .integer(let mark) = row[0] { Int(mark) } else { -1 }
-                    rows[mark, default: []].append("\(name) (\(row.dropFirst().map(\.literal).joined(separator: ", ")))")
+                    rows[mark, default: []].append("\(name) (\(row.dropFirst().map(\.readableLiteral).joined(separator: ", ")))")
                 }
             }
         }

@@ -55,8 +55,10 @@ extension Simulation {
         host.isSchemaWorkScheduled = true
         var turn = store.needsUpkeep && !hasFailed ? write(at: host) : clock.now + Self.resumptionPollInterval
         // The few rows of `random-history` stand for large tables, whose rebuild lasts until the next migrations.
-        if store.migrations.isRebuilding, scenario.faults.contains(where: { $0.kind == "random-history" }) {
-            turn = turn + .milliseconds(700)
+        if store.migrations.isRebuilding, clock.now < .zero + (scenario.duration - scenario.drain),
+            scenario.faults.contains(where: { $0.kind == "random-history" })
+        {
+            turn = turn + .milliseconds(150)
         }
         timeline.heap.push(.schemaWork(host: host.index, processID: host.processID), at: turn.nanoseconds)
     }

@@ -125,6 +125,42 @@ import Testing
         for store in [cluster.b, cluster.c] { #expect(try store.unseenTexts().contains("users.name (1) name='apart'")) }
     }
 
+    @Test("unseen writes: two migrations of a table that have not seen each other are reported, although neither has rows")
+    func concurrentMigrations() throws {
+        let cluster = try Cluster("concurrent-migrations")
+        try cluster.a.run("ALTER TABLE users DROP name")
+        try cluster.b.run("DROP TABLE users")
+        try cluster.converge()
+        let reported = try cluster.c.migrations.unseenWrites()
+        #expect(Set(reported.map(\.version.actor)) == [cluster.a.actor, cluster.b.actor] && reported.allSatisfy(\.isOfMigration))
+        for write in reported { _ = try cluster.c.migrations.dismissUnseenWrites(of: write.summary.changeID) }
+        try cluster.converge()
+        for store in [cluster.a, cluster.b, cluster.c] { #expect(try store.migrations.unseenWrites() == []) }
+    }
+
+    @Test("unseen writes: hosts that purge a table at the same time report nothing")
+    func concurrentPurges() throws {
+        let cluster = try Cluster("concurrent-purges")
+        try cluster.a.run("DROP TABLE users")
+        try cluster.converge()
+        for store in [cluster.a, cluster.b] { try cluster.harness.expireDrops(in: store) }
+        try cluster.converge()
+        #expect(try cluster.c.declaredSchema().tables.isEmpty && cluster.c.migrations.unseenWrites() == [])
+    }
+
+    @Test("unseen writes: the default of a column whose type has changed is not reported while its drop is rebuilt")
+    func convertedDefault() throws {
+        let cluster = try Cluster("converted-default", rows: 60)
+        for sql in ["ALTER TABLE users ADD n TEXT DEFAULT '16'", "ALTER TABLE users ALTER n TYPE INTEGER"] {
+            try cluster.a.run(sql)
+            try cluster.converge()
+        }
+        cluster.b.take(try cluster.a.run("ALTER TABLE users DROP n").chunks)
+        cluster.a.take(try cluster.b.run("INSERT INTO users (id, name) VALUES (99, 'x')").chunks)
+        try cluster.converge()
+        #expect(try cluster.a.unseenTexts() + cluster.b.unseenTexts() + cluster.c.unseenTexts() == [])
+    }
+
     @Test("unseen writes: a conversion that changes no value on its own host reports them too")
     func conversionWithoutChanges() throws {
         let cluster = try Cluster("no-changes")

@@ -434,7 +434,7 @@ extension Store {
     fileprivate func migrate(_ statements: [String]) throws -> TransactionOutcome { try transact(statements.map { Statement($0) }) }
 
     func unseenTexts() throws -> [String] {
-        try migrations.unseenWrites().map { write in
+        try migrations.unseenWrites().filter { $0.row != nil || !$0.isOfMigration }.map { write in
             let (name, row) = (
                 [write.summary.table, write.summary.column].compactMap(\.self).joined(separator: "."), try #require(write.row)
             )

@@ -54,7 +54,7 @@ struct MigrationCommit {
         let isUnit = try lease.isInUse()
         let needsLease = isUnit && (!written.isEmpty || !discards.isEmpty || state.client?.isMigration == true)
         if needsLease, state.client?.mayRestart == true { try lease.require() }
-        let grant = needsLease ? try lease.confirm(tables: writtenIDs + discards.map(\.subject.table)) : nil
+        let grant = needsLease ? try lease.confirm(tables: writtenIDs + used.sorted() + discards.map(\.subject.table)) : nil
         end.notices = grant?.notices ?? []
         // Statements that wait for the writer may have values of the old type.
         if discards.contains(where: { $0.subject.conversion != nil }) { replica.countMigration() }
@@ -129,6 +129,8 @@ struct MigrationCommit {
                     discard.hasOtherDefault =
                         column.defaultSQL == nil
                         ? !column.isNotNull && fill != .null : stored?.writesDefault != false || discard.fill != fill
+                    // A type change has left the fill as it was, and converts the default.
+                    if !old.affinity(of: column).keepsUnchanged(fill) { discard.hasOtherDefault = true }
                     discard.hasLocalValues = withDroppedValues.contains(id)
                     return discard
                 }

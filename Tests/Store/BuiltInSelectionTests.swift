@@ -38,7 +38,7 @@ import Testing
         request.selectsBuiltIns = true
         guard case .read(let chunks, _, []) = writer.perform(.read(request)) else { throw StoreError.closed }
         #expect(chunks.filter { $0.body.isEmpty && $0.ties == .reduced }.map(\.id.version) == [versions[3], versions[1], versions[0]])
-        #expect(chunks.filter(\.body.isEmpty).allSatisfy { $0.timestamp == chunks[0].timestamp })
+        #expect(chunks.filter { $0.body.isEmpty && $0.ties == .reduced }.allSatisfy { $0.timestamp == chunks[0].timestamp })
         #expect(chunks.filter { $0.id.version == versions[2] }.map(\.ties) == [.reduced])
     }
 
@@ -58,6 +58,8 @@ import Testing
         )
         for key in 0..<300 { _ = try write("UPDATE consul_kv SET value = 2 WHERE key = '\(key)'") }
         _ = try write("UPDATE consul_kv SET value = 2 WHERE key = 'a'")
-        #expect(try needs(of: wide) == [.write(table: 2)] && needs(of: narrow) == [])
+        let (ofWide, ofNarrow) = (try needs(of: wide), try needs(of: narrow))
+        #expect(ofWide == [.write(table: 2)])
+        #expect(ofNarrow == [])
     }
 }

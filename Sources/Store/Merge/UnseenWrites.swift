@@ -152,7 +152,7 @@ struct UnseenWrites {
     /// it has dropped. If a default cannot be told from a value, only a write that is known to precede the drop is reported.
     private func isChosen(_ value: Value, for discard: Discard, isEarlier: Bool) -> Bool {
         discard.subject.conversion != nil
-            ? value != .null : !value.isIdentical(to: discard.fill) && (isEarlier || !discard.hasOtherDefault)
+            ? value != .null : !value.isConversion(of: discard.fill) && (isEarlier || !discard.hasOtherDefault)
     }
 
     /// - Parameter changeset: one row, or nil for a migration as a whole.
@@ -251,6 +251,21 @@ struct UnseenWrites {
             WHERE id = (SELECT max(id) FROM \(Self.table))
             """)
         replica.shared.unseen = nil
+    }
+}
+
+extension Value {
+    /// Whether a column of some type stores `other` as this value. The writer's table may still have had an earlier type.
+    fileprivate func isConversion(of other: Value) -> Bool {
+        func number(_ value: Value) -> Double? {
+            switch value {
+            case .integer(let number): Double(exactly: number)
+            case .real(let number): number
+            case .text(let text): text.count <= 32 ? Double(String(decoding: text, as: UTF8.self)) : nil
+            case .null, .blob: nil
+            }
+        }
+        return isIdentical(to: other) || number(self).map { $0 == number(other) } == true
     }
 }
 

@@ -129,8 +129,6 @@ struct MigrationCommit {
                     discard.hasOtherDefault =
                         column.defaultSQL == nil
                         ? !column.isNotNull && fill != .null : stored?.writesDefault != false || discard.fill != fill
-                    // A type change has left the fill as it was, and converts the default.
-                    if !old.affinity(of: column).keepsUnchanged(fill) { discard.hasOtherDefault = true }
                     discard.hasLocalValues = withDroppedValues.contains(id)
                     return discard
                 }

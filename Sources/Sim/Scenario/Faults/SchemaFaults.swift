@@ -73,7 +73,7 @@ extension FaultKind {
         },
         FaultKind(
             "random-history", "each of the nodes writes a row of its own, or runs a random migration", keys: [.select], lasts: false,
-            engines: [.sim]
+            notLive: "it needs an oracle"
         ) { planning in
             planning.whole(MigrationAction(nodes: planning.nodes(), source: .grammar(seed: planning.random.next())))
         },

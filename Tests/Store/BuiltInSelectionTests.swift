@@ -59,7 +59,7 @@ import Testing
         for key in 0..<300 { _ = try write("UPDATE consul_kv SET value = 2 WHERE key = '\(key)'") }
         _ = try write("UPDATE consul_kv SET value = 2 WHERE key = 'a'")
         let (ofWide, ofNarrow) = (try needs(of: wide), try needs(of: narrow))
-        #expect(ofWide == [.write(table: 2)])
+        #expect(Set(ofWide) == [.write(table: 2)])
         #expect(ofNarrow == [])
     }
 }

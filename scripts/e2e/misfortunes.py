@@ -174,16 +174,19 @@ def test_a_copied_machine_takes_a_new_identity(workspace):
     for suffix in ("", "-wal", ".reservation"):
         shutil.copyfile(f"{first.database}{suffix}", f"{copy.database}{suffix}")
     first.start()
-    # They must not learn of each other yet, but the copy may remember the second host.
-    second.process.send_signal(signal.SIGSTOP)
+    # They must not learn of each other yet, but the copy remembers the second host and its own former address.
+    for row in range(30):
+        first.client().execute(["INSERT INTO s VALUES (?, 'first')", [2000 + row]])
+    for agent in (first, second):
+        agent.process.send_signal(signal.SIGSTOP)
     copy.start()
     for row in range(30):
         copy.client().execute(["INSERT INTO s VALUES (?, 'copy')", [1000 + row]])
-        first.client().execute(["INSERT INTO s VALUES (?, 'first')", [2000 + row]])
     copy.client().execute("UPDATE s SET v = 'copy' WHERE id < 10", "DELETE FROM s WHERE id = 40")
     actor = copy.client().query("SELECT hex(crsql_site_id())")
     copy.terminate()
-    second.process.send_signal(signal.SIGCONT)
+    for agent in (first, second):
+        agent.process.send_signal(signal.SIGCONT)
     text = copy.configuration.read_text().replace("bootstrap = []", f'bootstrap = ["127.0.0.1:{second.gossip_port}"]')
     copy.configuration.write_text(text)
     copy.start()

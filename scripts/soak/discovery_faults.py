@@ -1,6 +1,9 @@
 #!/usr/bin/env python3
 """Five agents under random deployments, backend failures, graceful restarts, kills, removals, partitions and full disks.
 
+Meanwhile an application has lasting rollouts, paused tables and backlogs on a thin link, and single links break. The oracle excuses
+nothing for those.
+
 A sixth host observes their services through DNS, templates, and `consul watch` behind HAProxy. discovery_oracle.py judges every
 observation. The seed decides all actions and their order. The run needs root, and the programs of install-consul-programs.sh.
 The last line is `N passed, N failed`.
@@ -22,6 +25,7 @@ from collections.abc import Callable, Iterator
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
+from discovery_application import SCHEMA, Application
 from discovery_oracle import BOUND, Fault, History, Instance, Kind, Observation, Span, Verdict, judge
 from discovery_site import PROGRAMS, Site, site
 from namespaces import Daemon, Host
@@ -104,6 +108,8 @@ class Run:
         self.busy: set[str] = set()
         self.has_partition = False
         self.is_replacing = False
+        self.application = Application(cluster, list(self.hosts.values()))
+        self.is_disturbed = False
         self.due: dict[int, list[Action]] = collections.defaultdict(list)
         self.second = 0
         self.began = time.monotonic()
@@ -132,7 +138,8 @@ class Run:
             host.write(f"/etc/{service}.rhai", f'<% for instance in service("{service}") {{ %><%= instance.port %> <% }} %>\n')
         settings = f"isolation_last_known_secs = {LAST_KNOWN_TIME}\nisolation_error_secs = {ERROR_TIME}\n"
         templates = "".join(TEMPLATE.format(service=service, folder=f"{PROGRAMS}/{host.name}") for service in SERVICES)
-        self.cluster.configure(host, settings + templates, listen="0.0.0.0", known=AGENTS)
+        self.application.give_schema(host)
+        self.cluster.configure(host, settings + templates, listen="0.0.0.0", known=AGENTS, schema=SCHEMA)
 
     def start_observers(self) -> None:
         servers = "".join(f"    server {host.name} {host.address}:8500\n" for host in self.hosts.values())
@@ -286,8 +293,8 @@ class Run:
             done = self.hosts[operator].run(*PATINA, "cluster", "remove", actor[:8], "--force", "--wait", "0", expect=None)
         check(done.stdout.startswith("Removed"), f"{operator} did not remove {name}: {done.stdout}{done.stderr}")
         yield self.random.randint(*LONG_FAULT)
-        # An empty host could not sync in a partition.
-        while self.has_partition:
+        # An empty host could not become ready in a partition, or while its tables are held back.
+        while self.has_partition or self.is_disturbed:
             yield 1
         outage = outage or kill()
         host.shell("rm -r /var/lib/patina; mkdir /var/lib/patina")
@@ -323,14 +330,49 @@ class Run:
             refused.write_text("")
         self.busy.remove(name)
 
+    def broken_link(self) -> Action:
+        """It counts as a partition, so that some host is left to relay."""
+        while self.has_partition:
+            yield 1
+        self.has_partition = True
+        ends = self.random.sample(list(self.hosts.values()), 2)
+        self.say(f"the link between {ends[0].name} and {ends[1].name} breaks")
+        with self.cluster.gossip_blocked(ends[0], among=ends):
+            yield self.random.randint(*LONG_FAULT)
+        self.say("the link works again")
+        self.has_partition = False
+
     # The schedule
+
+    def disturbances(self) -> Action:
+        def idle() -> list[Host]:
+            return [self.hosts[name] for name in self.random.sample(self.idle_hosts(), 2)]
+
+        deck: list[tuple[str, Callable[[], contextlib.AbstractContextManager[None]]]] = [
+            ("rollout", lambda: self.application.rollout(idle())), ("pause", lambda: self.application.pause(idle()[0])),
+            ("backlog", lambda: self.application.backlog(*idle())),
+        ]
+        while True:
+            for name, disturbance in self.random.sample(deck, len(deck)):
+                yield self.random.randint(*FAULT_PAUSES)
+                self.say(f"a {name} begins")
+                self.is_disturbed = True
+                with disturbance():
+                    yield self.random.randint(2 * BOUND, LONG_FAULT[1])
+                self.say(f"the {name} ends")
+                self.is_disturbed = False
+
+    def writes(self) -> Action:
+        while True:
+            yield 1
+            self.application.write(self.hosts[self.random.choice(self.idle_hosts())])
 
     def faults(self) -> Action:
         """Deals the faults from a shuffled deck, so that a short run has many kinds."""
         deck: list[Callable[[], Action]] = [
             lambda: self.outage(Kind.STOP, SHORT_FAULT), lambda: self.outage(Kind.STOP, LONG_FAULT),
             lambda: self.outage(Kind.KILL, SHORT_FAULT), lambda: self.outage(Kind.KILL, LONG_FAULT),
-            lambda: self.partition(1), lambda: self.partition(2), self.removal, self.full_disk,
+            lambda: self.partition(1), lambda: self.partition(2), self.removal, self.full_disk, self.broken_link,
         ]
         yield BOUND
         while True:
@@ -350,8 +392,8 @@ class Run:
 
     def play(self, seconds: int) -> None:
         """The schedule has a clock of its own, so that a slow machine delays the actions but does not change them."""
-        self.schedule(self.faults())
-        self.schedule(self.changes())
+        for action in (self.faults(), self.changes(), self.disturbances(), self.writes()):
+            self.schedule(action)
         for self.second in range(seconds):
             began = time.monotonic()
             while self.due[self.second]:

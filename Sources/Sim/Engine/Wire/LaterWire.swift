@@ -148,9 +148,9 @@ struct LaterWire {
 
     // MARK: Rows
 
-    /// Appends an unknown field to a chunk's rows.
+    /// Appends an unknown field to a chunk's rows. One without a body only names a version, and has no rows.
     static func grown(_ chunk: Chunk) -> Chunk {
-        Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField, ties: chunk.ties)
+        chunk.body.isEmpty ? chunk : Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField, ties: chunk.ties)
     }
 
     /// Grows the chunks that a store read for a peer.

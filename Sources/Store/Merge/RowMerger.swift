@@ -76,8 +76,10 @@ struct RowMerger {
         guard var local = try readLocal(row, table, key, hash) else {
             return try hold(row, table, existence, "the key equals that of another row in SQLite's eyes, but not byte by byte")
         }
+        // Tombstone GC must not refuse a waiting change whose insert can still arrive.
+        if window != nil, case .retry? = waits?.source, try waitsForInsert(row, table, local.clock) { return }
         if let window, try !mayMerge(row, table, &local, window) { return }
-        if row.causalLength > local.clock.causalLength, row.causalLength & 1 == 1, try waitsForInsert(row, table) { return }
+        if try waitsForInsert(row, table, local.clock) { return }
         if catalog.held.waiting > 0 { try waits?.updates.rowArrived(row.key, in: table) }
         var values: PreparedStatement?
         defer { values?.reset() }
@@ -126,8 +128,9 @@ struct RowMerger {
     }
 
     /// Holds a change that would create its row without being its insert. Returns false if the change is to be merged.
-    private mutating func waitsForInsert(_ row: RowChange, _ table: Table) throws(StoreError) -> Bool {
-        guard let (updates, source, written) = waits else { return false }
+    @inline(__always)
+    private mutating func waitsForInsert(_ row: RowChange, _ table: Table, _ local: RowClock) throws(StoreError) -> Bool {
+        guard row.causalLength > local.causalLength, row.causalLength & 1 == 1, let (updates, source, written) = waits else { return false }
         let name = ActorVersion(clocks.sites.actors[site], version)
         guard try updates.mustWait(row, in: table, from: source, of: name, written: written) else { return false }
         if case .retry = source { heldRows += 1 } else { try hold(row, table, nil, HeldTotals.waitingReason) }

@@ -94,6 +94,24 @@ import Testing
         #expect(try reader.text(Self.view) == [] && reader.waitingUpdates == 2)
     }
 
+    @Test("waiting updates: they wait at a node that gets them from one where they wait")
+    func passedOn() throws {
+        let (writer, reader) = try stores("passed-on")
+        reader.take(try writer.run("INSERT INTO log VALUES (1, 1)").chunks)
+        let insert = try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("UPDATE log SET n = 2", "UPDATE svc SET port = 81").chunks)
+        let third = try StoreHarness("waiting-update-passed-on-third").store(3, schema: Self.narrow) { $0.updatesAwaitInserts = true }
+        let served = try reader.serve([.versions(writer.actor, 1...writer.ledger.head(of: writer.actor))])
+        let chunks = served.chunks.map { EncodedChunk($0) }.map { encoded in
+            var bytes = ByteReader(Array(encoded.bytes))
+            return try? bytes.readChunk()
+        }
+        _ = third.perform(VersionGroup(chunks: chunks.compactMap(\.self), empties: served.empties).operation)
+        #expect(try third.text(Self.view) == [] && third.text("SELECT n || '' FROM log") == ["2"])
+        third.take(insert.chunks)
+        #expect(try third.text(Self.view) == ["a:81"] && third.waitingUpdates == 0)
+    }
+
     @Test("waiting updates: an insert under an older schema does not wait")
     func olderWriter() throws {
         let (writer, reader) = try stores("older", reader: Self.wide)

@@ -9,6 +9,8 @@ public struct Chunk: Hashable, Sendable {
     public var body: [UInt8]
     /// Set by a peer that reads the chunk from its database. It has no meaning in a chunk that comes straight from its writer.
     public var ties: ChunkTies
+    /// The peer that read the chunk lacks the insert of a row that this version updates, so its response cannot contain that insert.
+    package var lacksInserts = false
     /// Set only in a reduced chunk on its way to the store.
     package var overwriters: Overwriters?
 
@@ -21,6 +23,13 @@ public struct Chunk: Hashable, Sendable {
 
     /// A chunk without ties.
     public init(id: ChunkID, timestamp: HybridTimestamp, body: [UInt8]) { self.init(id: id, timestamp: timestamp, body: body, ties: .none) }
+
+    /// A chunk that differs only in its body.
+    package func with(body: [UInt8]) -> Chunk {
+        var chunk = self
+        chunk.body = body
+        return chunk
+    }
 }
 
 /// How the rows of a chunk depend on other versions (`docs/internals/anti-entropy.md`, "Catching up").

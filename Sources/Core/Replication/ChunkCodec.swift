@@ -15,7 +15,9 @@ extension ByteWriter {
             header.write(chunk.id.actor)
             header.writePiece(chunk.id)
             header.write(chunk.timestamp.ntp64)
-            if chunk.ties != .none { header.write(chunk.ties.rawValue) }
+            guard chunk.ties != .none else { return }
+            header.write(chunk.ties.rawValue)
+            if chunk.lacksInserts { header.write(UInt8(1)) }
         }
         writeBytes(chunk.body)
     }
@@ -47,6 +49,7 @@ package struct EncodedChunk: Hashable, Sendable {
     package let bytes: ArraySlice<UInt8>
     private let body: ArraySlice<UInt8>
     private let ties: ChunkTies
+    private let lacksInserts: Bool
 
     package init(from reader: inout ByteReader) throws(MalformedInput) {
         let start = reader.rest
@@ -55,6 +58,7 @@ package struct EncodedChunk: Hashable, Sendable {
         id = try header.readPiece(of: actor)
         timestamp = HybridTimestamp(ntp64: try header.readUInt64())
         ties = header.isAtEnd ? .none : ChunkTies(rawValue: try header.readByte()) ?? .none
+        lacksInserts = ties == .none || header.isAtEnd ? false : try header.readByte() == 1
         body = try reader.readBytes()
         bytes = start.prefix(start.count - reader.remaining)
     }
@@ -64,11 +68,15 @@ package struct EncodedChunk: Hashable, Sendable {
         writer.write(chunk)
         id = chunk.id
         timestamp = chunk.timestamp
-        ties = chunk.ties
+        (ties, lacksInserts) = (chunk.ties, chunk.lacksInserts)
         bytes = writer.bytes[...]
         body = bytes.suffix(chunk.body.count)
     }
 
     /// The decoded chunk, with a copy of the body.
-    package var chunk: Chunk { Chunk(id: id, timestamp: timestamp, body: Array(body), ties: ties) }
+    package var chunk: Chunk {
+        var chunk = Chunk(id: id, timestamp: timestamp, body: Array(body), ties: ties)
+        chunk.lacksInserts = lacksInserts
+        return chunk
+    }
 }

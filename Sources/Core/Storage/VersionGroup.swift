@@ -79,6 +79,9 @@ extension Chunk {
     /// The chunk depends on no other version. A control table is never withheld, because it may be what lets the rest be stored.
     package var isIndependent: Bool { ties == .none || controlTable != nil }
 
+    /// The chunk's catch-up group has what is left of the inserts of the rows that it updates.
+    package var comesWithInserts: Bool { ties != .none && !lacksInserts }
+
     /// The control table that the chunk changes; nil if it changes other tables, or did so in cells that were overwritten since.
     package var controlTable: ControlTable? {
         guard let table = ControlTable.changed(by: body) else { return nil }

@@ -23,13 +23,18 @@ final class WaitingUpdateController: Controller {
         isWriting = true
         let (all, seen) = context.node.expectedVersions
         let mayLackAny = !context.view.hasCaughtUp && !context.view.isReady
-        let lacksUnseen = mayLackAny || all > seen || context.node.awaitsAbsentWriter
+        let lacksUnseen = mayLackAny || all > seen || awaitsAbsentWriter(in: context)
         let expected: ExpectedVersions = lacksUnseen ? .unseen : all > 0 ? .seen : .nothing
         context.write(.ordinary) { store, _ in
             store.reviewWaitingUpdates(expecting: expected)
         } then: { [self] _, _ in
             isWriting = false
         }
+    }
+
+    /// Whether writes are missing here that an unreachable host can still bring, because it is neither removed nor replaced.
+    private func awaitsAbsentWriter(in context: any ControllerContext) -> Bool {
+        context.hostStates().contains { $0.fate != .alive && $0.fate != .replaced && context.node.mayLackWrites(of: $0.member.member) }
     }
 
     func symptoms(in context: any ControllerContext) -> [Symptom] { [] }

@@ -52,14 +52,11 @@ extension Node {
     /// The versions that were lost with their writers, as far as no member has offered them since.
     package var lostVersions: VersionSets { sync.absent.writtenOff }
 
-    /// Whether writes are missing here that an unreachable member can still bring, because it is neither removed nor replaced.
-    package var awaitsAbsentWriter: Bool {
-        ledger.scattered.contains { actor in
-            guard let member = membership.member(actor), member.state != .alive, !removalState.retired.contains(actor),
-                removal(ofAbsent: member.record) == nil, !writtenGaps(of: actor).isEmpty || ledger[actor]?.unfinished.isEmpty == false
-            else { return false }
-            return !membership.alive.contains { $0.address == member.record.address && $0.actor != actor }
-        }
+    /// Whether writes of a member may be missing here. If its last process is unknown, no gap is known to be skipped numbers.
+    package func mayLackWrites(of member: Member) -> Bool {
+        let actor = member.record.actor
+        let floor = (membership.life(of: actor) ?? member.attributes.life)?.floor ?? 0
+        return !writtenGaps(of: actor, above: floor).isEmpty || ledger[actor]?.unfinished.isEmpty == false
     }
 
     // MARK: Inputs
@@ -119,14 +116,13 @@ extension Node {
         for (writer, versions) in sync.backlog.missing(from: ledger, isPresent: { $0 == actor }) {
             removalState.lost.strand(versions, of: writer)
         }
-        if case let gaps = writtenGaps(of: actor), !gaps.isEmpty { removalState.lost.strand(gaps, of: actor) }
+        guard let floor = membership.life(of: actor)?.floor else { return }
+        if case let gaps = writtenGaps(of: actor, above: floor), !gaps.isEmpty { removalState.lost.strand(gaps, of: actor) }
     }
 
     /// The gaps in a member's versions that stand for writes, and not for skipped numbers.
-    private func writtenGaps(of actor: ActorID) -> IntervalSet {
-        guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps, let floor = membership.life(of: actor)?.floor else {
-            return IntervalSet()
-        }
+    private func writtenGaps(of actor: ActorID, above floor: UInt64) -> IntervalSet {
+        guard ledger.mayHaveGaps, var gaps = ledger[actor]?.gaps else { return IntervalSet() }
         // Above its floor, a process skips numbers only after a failed commit, which looks like a lost version, and in a leap.
         gaps.remove(0...floor)
         // A gap below a leap may be numbers that a clone skipped when it started, so it does not prove a loss.

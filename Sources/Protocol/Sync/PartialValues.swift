@@ -75,7 +75,7 @@ struct PartialValues: Sendable {
             guard ChunkPart.digest(of: entry.bytes) == entry.digest else {
                 throw MalformedInput("chunk \(entry.id) does not match its digest")
             }
-            return Chunk(id: entry.id, timestamp: part.chunk.timestamp, body: entry.bytes, ties: part.chunk.ties)
+            return part.chunk.with(body: entry.bytes)
         }
         entries.append(entry)
         while entries.count > Self.countLimit || reservedBytes > Self.sizeFactor * messageBytes { entries.removeFirst() }

@@ -101,7 +101,7 @@ extension Sync {
             arrived.insert(chunk.id)
             // The chunk is merged alone, so its refusal must not affect the rest of its batch, as that of a reduced one would. After an
             // overflow it stays shared, because most rows of the transfer would otherwise wait for their inserts.
-            let isShared = builtIns != nil && chunk.ties != .none && ControlTable.changed(by: chunk.body) == nil
+            let isShared = builtIns != nil && chunk.comesWithInserts && ControlTable.changed(by: chunk.body) == nil
             outputs.append(.arrived(Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body, ties: isShared ? .shared : .none)))
         } else {
             catchUp.hold(chunk, from: own[index].id, now: now)

@@ -180,8 +180,7 @@ extension Sync {
             let start = served[index].resumePoints?.first { $0.digest == digest && $0.offset < size }?.offset ?? 0
             let end = min(start + max(byteLimit, Self.leastSplitBytes), size)
             for offset in stride(from: start, to: end, by: writeBytes) {
-                let bytes = Array(chunk.body[offset..<min(offset + writeBytes, end)])
-                let part = Chunk(id: chunk.id, timestamp: chunk.timestamp, body: bytes, ties: chunk.ties)
+                let part = chunk.with(body: Array(chunk.body[offset..<min(offset + writeBytes, end)]))
                 send(.part(ChunkPart(chunk: part, digest: digest, size: size, offset: offset)))
             }
             if end < size { remaining.insert(Self.want(for: chunk.id), at: 0) } else { served[index].large = nil }

@@ -56,7 +56,7 @@ struct ApplyBatch {
             last.id.lastSequence < CellRun.counterLimit, isUnknown(last.id), Self.areWhole(pieces, like: last.id),
             replica.crashGuard.admit(GuardedWork(last.id.actor, version: last.id.version))
         else { return false }
-        source = pieces.contains { $0.ties != .none } ? groupSource : .alone
+        source = pieces.contains(where: \.comesWithInserts) ? groupSource : .alone
         let isLarge = Self.isLarge(pieces: pieces.count, bytes: pieces.reduce(0) { $0 + $1.body.count })
         let inserted = isLarge ? nil : InsertedRows(pieces, catalog: replica.catalog)
         let updated =
@@ -128,7 +128,7 @@ struct ApplyBatch {
         guard replica.crashGuard.admit(GuardedWork(chunk.id.actor, version: chunk.id.version)) else {
             return refused.append(CrashGuard.refusal(of: chunk.id))
         }
-        source = chunk.ties == .none ? .alone : groupSource
+        source = chunk.comesWithInserts ? groupSource : .alone
         do throws(MergeFailure) {
             try merge(chunk)
         } catch {

@@ -17,6 +17,8 @@ struct RowRepairer {
         guard let table = catalog.table(onWire: tableName) else { return .outdated }
         if table.isPaused || replica.pauses.resumed.containsBytewise(folded(table.wireID)) { return .outdated }
         guard let key = try? KeyFit.values(wanted.key, in: table), !key.isEmpty else { return .repaired("the key does not fit the table") }
+        // The other nodes may have given up on an insert that can still arrive.
+        if catalog.held.waiting > 0, try !HeldRows(clocks: clocks).readWaiting(table.wireID, key: wanted.key).isEmpty { return .outdated }
         let audited = AuditedTable(table)
         var isOutdated = false
         var uncertainty: AuditUncertainty?

@@ -18,6 +18,8 @@ struct ChunkCutter {
     var ties = ChunkTies.none {
         didSet { if ties.rawValue > chunkTies.rawValue { chunkTies = ties } }
     }
+    /// See `Chunk.lacksInserts`.
+    var lacksInserts = false
     /// The strongest dependency of any row in the current chunk.
     private var chunkTies = ChunkTies.none
 
@@ -231,7 +233,9 @@ struct ChunkCutter {
             preconditionFailure("a chunk lies within its version")
         }
         writer.omitted = omitted
-        chunks.append(Chunk(id: id, timestamp: timestamp, body: writer.finish(), ties: chunkTies))
+        var chunk = Chunk(id: id, timestamp: timestamp, body: writer.finish(), ties: chunkTies)
+        chunk.lacksInserts = lacksInserts && chunkTies != .none
+        chunks.append(chunk)
         chunkTies = ties
         writer = ChangesetWriter()
         wireTables.removeAll(keepingCapacity: true)

@@ -278,7 +278,7 @@ struct VersionReader {
                 return false
             }
             var cutter = cutter(for: stored, from: range.lowerBound, omitted: rows.omitted)
-            cutter.ties = rows.ties
+            (cutter.ties, cutter.lacksInserts) = (rows.ties, rows.lacksInserts)
             guard try rows.add(range, to: &cutter, take) else { continue }
             cutter.finish(at: range.upperBound)
             _ = cutter.takeChunks().allSatisfy(take)
@@ -333,7 +333,7 @@ struct VersionReader {
                 part.keys = page.keys
                 let rows = try VersionRows(part, clocks: clocks, thin: nil, within: page.sequences, held: held)
                 if !rows.isEmpty { isEmpty = false }
-                cutter.ties = rows.ties
+                (cutter.ties, cutter.lacksInserts) = (rows.ties, rows.lacksInserts)
                 isStopped = try !rows.add(page.sequences.clamped(to: range), to: &cutter, take)
                 next = page.sequences.upperBound + 1
             }

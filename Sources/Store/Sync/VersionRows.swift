@@ -44,6 +44,8 @@ struct VersionRows {
     private var pieces: [Piece] = []
     /// How chunks of these rows depend on other versions.
     private(set) var ties = ChunkTies.none
+    /// Some update of the version waits here for its row's insert.
+    private(set) var lacksInserts = false
 
     /// True when the version is empty for every peer.
     var isEmpty: Bool { pieces.isEmpty && omitted.isEmpty }
@@ -74,6 +76,7 @@ struct VersionRows {
             if let row = try read(row, table, within: wanted) { rows.append(row) }
         }
         let allHeld = if let known { known } else { try HeldRows(clocks: clocks).read(site: stored.site, version: stored.version) }
+        lacksInserts = allHeld.contains(where: \.isWaiting)
         for held in allHeld where held.sequence <= wanted?.upperBound ?? .max && held.lastSequence >= wanted?.lowerBound ?? 0 {
             if let row = row(of: held, within: wanted) { rows.append(row) }
         }

@@ -164,19 +164,16 @@ extension TestCluster {
         }
     }
 
-    @Test("removal: a dead writer's missing version is awaited until the writer is removed", arguments: [0, 2] as [UInt64])
-    func awaitedWriter(missing: UInt64) {
+    @Test("removal: a gap in a dead writer's versions may stand for writes", arguments: [0, 2] as [UInt64])
+    func awaitedWriter(missing: UInt64) throws {
         let cluster = TestCluster.joined(3) { $0.attributes = $0.attributes.with(MemberLife(startedAt: 1, floor: 0, homeFloor: 0)) }
         cluster.members[0].store.floor = cluster.transact(0) + missing
         cluster.transact(0)
         cluster.run(for: .seconds(30))
-        #expect(!cluster.members[1].node.awaitsAbsentWriter)
+        let writer = try #require(cluster.members[1].node.member(cluster.members[0].node.configuration.actor))
         cluster.crash(0)
         cluster.run(for: .seconds(90))
-        #expect(cluster.members[1].node.awaitsAbsentWriter == (missing > 0))
-        cluster.give([removal(0)], to: [1, 2])
-        cluster.run(for: .seconds(5))
-        #expect(!cluster.members[1].node.awaitsAbsentWriter)
+        #expect(cluster.members[1].node.mayLackWrites(of: writer) == (missing > 0))
     }
 
     @Test("removal: a leap that no peer has confirmed stops counting as missing, and only the known versions beside it are reported")

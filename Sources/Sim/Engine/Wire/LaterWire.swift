@@ -150,7 +150,7 @@ struct LaterWire {
 
     /// Appends an unknown field to a chunk's rows. One without a body only names a version, and has no rows.
     static func grown(_ chunk: Chunk) -> Chunk {
-        chunk.body.isEmpty ? chunk : Chunk(id: chunk.id, timestamp: chunk.timestamp, body: chunk.body + rowField, ties: chunk.ties)
+        chunk.body.isEmpty ? chunk : chunk.with(body: chunk.body + rowField)
     }
 
     /// Grows the chunks that a store read for a peer.

@@ -109,13 +109,16 @@ extension SwarmFeature {
         draw.fault("backend-failure", at: .seconds(44), [node, web, ("for", "heal")])
     }
 
-    /// Two hosts migrate for the whole run, or all of them in a burst, as in a deployment. Only then do migrations often meet each other.
+    /// Two hosts migrate for the whole run, or up to five in a burst, as in a deployment. Only then do migrations often meet each other.
     private static func drawHistory(_ draw: inout FeatureDraw) {
         var random = draw.random.fork("burst")
-        guard random.below(2) == 0 else { return draw.repeatedly("random-history", every: .milliseconds(400), ("select", "2 random")) }
-        let (peak, isSplit) = (max(draw.moment(), .seconds(9)), random.below(2) == 0)
-        let (from, to) = (Quantity.print(peak - .seconds(6)), Quantity.print(peak + .milliseconds(isSplit ? 2_000 : 500)))
-        draw.fault("random-history", [("select", "*"), ("every", "exp(100ms)"), ("from", from), ("to", to)])
+        guard draw.isStretched || random.below(2) == 0 else {
+            return draw.repeatedly("random-history", every: .milliseconds(400), ("select", "2 random"))
+        }
+        let length = Duration.seconds(draw.isStretched ? 11 : 6)
+        let (peak, isSplit) = (max(draw.moment(), .seconds(3) + length), random.below(2) == 0)
+        let (from, to) = (Quantity.print(peak - length), Quantity.print(peak + .milliseconds(isSplit ? 2_000 : 500)))
+        draw.fault("random-history", [("select", "node:0-\(min(draw.nodes, 5) - 1)"), ("every", "exp(100ms)"), ("from", from), ("to", to)])
         if isSplit { draw.fault("partition-halves", at: peak, [("for", "4s")]) }
     }
 
@@ -130,7 +133,7 @@ extension SwarmFeature {
             ], exclusions: oneKindOfSchema
         ) { draw in
             // Together, their migrations would hold the writes of a troubled cluster most of the time.
-            if draw.pick(true, false) {
+            if draw.isStretched ? draw.pick(true, true, true, false) : draw.pick(true, false) {
                 drawHistory(&draw)
             } else {
                 draw.repeatedly("random-ddl", every: .seconds(2))

@@ -101,6 +101,9 @@ extension Scenario {
         if random.below(3) > 0, let condition = candidates.first(where: \.isLasting) {
             // The answers about services have a bound, which a lasting condition puts to the test.
             chosen = [condition] + candidates.filter { $0.name == "services" }
+        } else if case var choice = root.fork("migrations"), choice.below(2) == 0 {
+            // Among many faults few migrations commit, and the serial oracle often cannot judge.
+            chosen = candidates.filter { $0.name == "shared-schema" }
         }
         let count = 2 + random.below(2)
         for feature in candidates where chosen.count < count && !feature.isLasting && chosen.allSatisfy(feature.combines) {

@@ -45,6 +45,8 @@ package struct MigrationGrammar {
     private static let versionTable = "schema_migrations"
     package static let versionTableCreation = "CREATE TABLE IF NOT EXISTS \(versionTable) (number INTEGER PRIMARY KEY)"
     private static let (tableLimit, columnLimit, statementLimit) = (3, 3, 4)
+    /// The last forms of `addStatement`, which only change rows.
+    private static let dataForms = 11..<16
     /// Values have one or two digits, so that they sort differently as numbers and as text.
     private static let valueLimit = 30
 
@@ -136,9 +138,11 @@ package struct MigrationGrammar {
     private mutating func migration(isVersioned: Bool) -> Transaction {
         if isVersioned { add("INSERT INTO \(Self.versionTable) VALUES (\(number))") }
         var (isRecognised, freeNames) = (isVersioned, [String]())
+        // A data migration has no DDL by which it could be recognised.
+        let forms = chance(25) ? Self.dataForms : 0..<Self.dataForms.upperBound
         for _ in 0...random.below(Self.statementLimit) {
             let count = transaction.statements.count
-            addStatement(on: random.below(tables.count), freeNames: &freeNames)
+            addStatement(among: forms, on: random.below(tables.count), freeNames: &freeNames)
             isRecognised = isRecognised || transaction.statements[count...].contains { $0.hasPrefix("DROP") || $0.contains(" RENAME ") }
         }
         transaction.terms = chance(20) ? .forced : !isRecognised || chance(20) ? .declared : .none
@@ -148,11 +152,11 @@ package struct MigrationGrammar {
     // MARK: Statements
 
     /// - Parameter freeNames: the names of the tables that the transaction has dropped or renamed.
-    private mutating func addStatement(on place: Int, freeNames: inout [String]) {
+    private mutating func addStatement(among forms: Range<Int>, on place: Int, freeNames: inout [String]) {
         let (table, other) = (tables[place], tables[random.below(tables.count)])
         guard let index = random.element(of: table.columns.indices) else { return addColumn(to: place) }
         let (old, alter) = (table.columns[index], "ALTER TABLE \(table.name)")
-        switch random.below(16) {
+        switch forms.lowerBound + random.below(forms.count) {
         case 0 where table.columns.count < Self.columnLimit: addColumn(to: place)
         case 0...1 where table.columns.count > 1:
             add("\(alter) DROP COLUMN \(tables[place].columns.remove(at: index).name)")

@@ -73,6 +73,7 @@ package struct Translator {
         result.tables = translation.tables.withoutRepeats
         result.readsCatalog = !translation.catalogUses.isEmpty
         result.volatileFunctions = translation.volatileFunctions.withoutRepeats
+        result.advancedSequences = translation.advancedSequences
         result.planningError = translation.planningError
         result.constantGrowth = translation.constantGrowth
         result.functions = translation.emitter.functions

@@ -48,6 +48,8 @@ import Testing
         ("SELECT (r).f1 FROM (SELECT ROW(current_date) r UNION ALL SELECT ROW(-9223372036854775807)) s", "error 42804"),
         ("SELECT (SELECT ROW('1')).f1::int = 1", "[t]"), ("SELECT x = y FROM (SELECT ROW(1) x, ROW(1.0) y) s", "error 42804"),
         ("SELECT count(*) FROM (SELECT DISTINCT ON (id) random() a, random() b FROM people) s WHERE a = b", "[0]"),
+        ("SELECT count(DISTINCT r) FROM (SELECT r FROM people, (SELECT random() r) q ORDER BY id) s", "[1]"),
+        ("SELECT count(DISTINCT r) FROM generate_series(1, 3) x, random() r", "[1]"),
         ("SELECT count(*) FROM (SELECT random() a UNION ALL SELECT random()) s WHERE a = a", "[2]"),
         ("SELECT netmask('10.0.0.1')", "error 0A000"), ("SELECT no_such_function()", "error 42883"),
     ])

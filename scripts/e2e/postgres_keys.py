@@ -95,12 +95,60 @@ def test_padded_references(workspace: Workspace) -> None:
 
 
 def test_type_change_of_a_referenced_key(workspace: Workspace) -> None:
-    """It runs no action of a foreign key, and is refused if it alters a key."""
+    """It runs no action of a foreign key, and validates the references again."""
     expect(
         Session(start(workspace).port),
         "CREATE TABLE p (a numeric PRIMARY KEY); INSERT INTO p VALUES (1.5)",
         "CREATE TABLE c (a numeric REFERENCES p ON UPDATE SET NULL); INSERT INTO c VALUES (1.5)",
-        ("ALTER TABLE p ALTER a TYPE numeric(30, 0)", "0A000"), "ALTER TABLE p ALTER a TYPE numeric(30, 1)", ("TABLE c", [["1.5"]]))
+        ("ALTER TABLE p ALTER a TYPE numeric(30, 0)", "23503"), "ALTER TABLE p ALTER a TYPE numeric(30, 1)", ("TABLE c", [["1.5"]]),
+        "CREATE TABLE u (a numeric(10, 2) UNIQUE); INSERT INTO u VALUES (1.5)",
+        "CREATE TABLE d (a numeric(10, 2) REFERENCES u (a) ON UPDATE SET NULL); INSERT INTO d VALUES (1.5)",
+        "ALTER TABLE u ALTER a TYPE numeric", ("TABLE d", [["1.50"]]), "UPDATE u SET a = 2", ("SELECT count(a) FROM d", [["0"]]),
+        "CREATE TABLE f (a float8 UNIQUE, b float8 REFERENCES f (a)); INSERT INTO f VALUES (0.1, 0.1)",
+        ("ALTER TABLE f ALTER a TYPE real", "23503"), ("ALTER TABLE f ALTER b TYPE real", "23503"),
+        "ALTER TABLE f ALTER a TYPE real, ALTER b TYPE real", ("INSERT INTO f VALUES (1, 2)", "23503"))
+
+
+def test_copy_of_a_child_before_its_parent(workspace: Workspace) -> None:
+    session = Session(start(workspace).port)
+    expect(session, "CREATE TABLE staff (id int PRIMARY KEY, boss int REFERENCES staff, note text)")
+    # The rows between the child and its parent fill more than one batch.
+    filler = [f"{number}\t\\N\t{'x' * 10_000}\n" for number in range(10, 3510)]
+    for rows, code in ((["1\t2\t\n"], "23503"), (["1\t2\t\n", *filler], "23503"), (["1\t2\t\n", *filler, "2\t\\N\t\n"], "")):
+        session.send("COPY staff FROM STDIN")
+        for row in rows:
+            session.connection.send({"t": "CopyData", "data": row})
+        session.connection.send({"t": "CopyDone"})
+        check_equal(session.receive().code, code, f"COPY of {len(rows)} rows")
+
+
+def test_rollback_of_set_constraints(workspace: Workspace) -> None:
+    expect(
+        Session(start(workspace).port),
+        "CREATE TABLE p (id int PRIMARY KEY); CREATE TABLE c (p int REFERENCES p DEFERRABLE)",
+        "BEGIN; SET CONSTRAINTS ALL DEFERRED; SAVEPOINT s; SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK TO s",
+        "INSERT INTO c VALUES (1)", "INSERT INTO p VALUES (1); COMMIT",
+        "BEGIN; INSERT INTO p VALUES (2); SAVEPOINT s; SET CONSTRAINTS ALL DEFERRED; ROLLBACK TO s", ("INSERT INTO c VALUES (3)", "23503"))
+
+
+def test_first_identity_after_a_restore_on_another_host(workspace: Workspace) -> None:
+    ash = start(workspace)
+    birch = start(workspace, "birch", ash)
+    workspace.wait_for_members([ash, birch])
+    first, second = Session(ash.port), Session(birch.port)
+    expect(first, "CREATE TABLE a (id serial PRIMARY KEY); CREATE TABLE b (id serial); CREATE TABLE m (v int)", "INSERT INTO m VALUES (1)")
+    wait_until(lambda: second.run("TABLE m").rows == [["1"]], 30, "the migration")
+    expect(second, "INSERT INTO a SELECT generate_series(1, 30); INSERT INTO b TABLE a; SELECT setval('a_id_seq', 30)")
+    wait_until(lambda: first.run("SELECT count(*) FROM b").rows == [["30"]], 30, "the rows")
+    expect(first, ("INSERT INTO a DEFAULT VALUES RETURNING id", [["31"]]), ("SELECT nextval(pg_get_serial_sequence('b', 'id'))", [["31"]]))
+
+
+def test_recursive_union_of_equal_values(workspace: Workspace) -> None:
+    query = "WITH RECURSIVE r(n) AS (SELECT '{1}'::{0} UNION SELECT '{2}'::{0} FROM r) SELECT count(*) FROM r".format
+    expect(
+        Session(start(workspace).port),
+        (query("interval", "1 day", "24 hours"), "0A000"), (query("jsonb", "[1]", "[1.0]"), "0A000"),
+        (query("jsonb", '[10, "1.0"]', "[1.5]"), [["2"]]), (query("int[]", "{1}", "{1}"), [["1"]]))
 
 
 def test_rows_of_earlier_releases(workspace: Workspace) -> None:

@@ -184,6 +184,17 @@ class Generator:
         join = self.random.choice(["JOIN", "LEFT JOIN", "RIGHT JOIN", "FULL JOIN"])
         return f"WITH b AS {self.random.choice(['', 'MATERIALIZED '])}({inner}) SELECT a.id, b.id FROM one a {join} b ON b.x = {left}"
 
+    def volatile_join(self) -> str:
+        """A volatile item of FROM has the same value for all rows that it is joined with."""
+        item = self.random.choice([
+            "(SELECT random() AS r)", "(SELECT id AS r FROM two ORDER BY random() LIMIT 1)", "(VALUES (random()))", "gen_random_uuid()",
+            "(SELECT * FROM (SELECT random() AS r) s)", "(SELECT random() AS r UNION ALL SELECT random())",
+        ])
+        joins = ["one a, {}", "{}, one a", "one a CROSS JOIN {}", "one a LEFT JOIN {} ON true", "one a RIGHT JOIN {} ON true"]
+        source = self.random.choice(joins).format(f"{item} q(r)")
+        where = self.random.choice(["", " WHERE a.id = ANY('{1,2,3}')"])
+        return f"SELECT count(DISTINCT r) FROM (SELECT q.r FROM {source}{where} ORDER BY a.id) joined"
+
     def filtered_frame(self) -> str:
         function, kinds = self.random.choice(FRAME_AGGREGATES)
         call = f"{function}({self.expression(self.random.choice(kinds), 'a', 0)}) FILTER (WHERE {self.expression('bool', 'a', 1)})"
@@ -216,9 +227,9 @@ class Generator:
 
     def statement(self) -> Statement:
         forms = [self.constant, self.projection, self.selection, self.grouping, self.combination, self.window, self.nested, self.change]
-        forms += [self.computed_join, self.filtered_frame, self.returned_expressions]
+        forms += [self.computed_join, self.filtered_frame, self.returned_expressions, self.volatile_join]
         self.uses_parameters = self.chance(0.3)
-        sql = self.random.choices(forms, weights=[6, 6, 4, 3, 1, 1, 1, 3, 1, 1, 1])[0]()
+        sql = self.random.choices(forms, weights=[6, 6, 4, 3, 1, 1, 1, 3, 1, 1, 1, 0.5])[0]()
         # Some generated parts are not used, and every parameter must occur in the text.
         used = sorted({int(number) for number in re.findall(r"\$(\d+)::", sql)})
         sql = re.sub(r"\$(\d+)::", lambda found: f"${used.index(int(found[1])) + 1}::", sql)

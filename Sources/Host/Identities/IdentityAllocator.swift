@@ -246,6 +246,17 @@ package final class IdentityAllocator: Sendable {
 
     package var generation: Int { state.withLock { $0.generation } }
 
+    /// Call it before `probes`. An unused counter is probed again, because rows that were loaded on another node may have arrived since.
+    /// A node that has always been alone ignores rows with their own keys, as PostgreSQL does.
+    package func willUse(_ sequence: some IdentitySequence) {
+        state.withLock { state in
+            guard state.counters[sequence.key]?.isProvisional == true, state.hasFounded || !state.ranges.isGapless, sequence.column != nil
+            else { return }
+            state.counters[sequence.key]?.needsProbe = true
+            state.generation += 1
+        }
+    }
+
     /// The queries for those sequences whose counters are unknown, for example because the saved state was lost.
     package func probes(for sequences: [some IdentitySequence]) -> [IdentityProbe] {
         guard !sequences.isEmpty else { return [] }

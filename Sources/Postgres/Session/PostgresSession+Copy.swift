@@ -25,7 +25,7 @@ extension PostgresSession {
         let format = try CopyOptions.format(options, columns: columns.map(\.name), isInput: true)
         let values = columns.indices.map { columns[$0].isGenerated ? "DEFAULT" : "$\($0 + 1)" }.joined(separator: ", ")
         let insert = "INSERT INTO \(name) (\(list)) OVERRIDING SYSTEM VALUE VALUES (\(values))"
-        return try copyIn(try translate(insert, parameterTypes: columns.map(\.type.base)), table: table.name, columns, format) {
+        return try copyIn(try translate(insert, parameterTypes: columns.map(\.type.base)), into: table, columns, format) {
             try copiedColumns(columns.map(\.name), of: try relation(try node.child("relation"))).map(\.type) == columns.map(\.type)
         }
     }
@@ -77,7 +77,7 @@ extension PostgresSession {
     ///
     /// - Parameter hasSameTypes: whether the columns still have the types with which the command began.
     private func copyIn(
-        _ plan: StatementPlan, table: String, _ columns: [RelationColumn], _ format: CopyFormat, hasSameTypes: () throws -> Bool
+        _ plan: StatementPlan, into table: Relation, _ columns: [RelationColumn], _ format: CopyFormat, hasSameTypes: () throws -> Bool
     ) throws -> StatementOutcome {
         transaction.hasQueried = true
         output.copyResponse(isInput: true, isBinary: format.kind == .binary, columns: columns.count)
@@ -88,29 +88,32 @@ extension PostgresSession {
         let batchCharge = SessionCharge(shared.memory, allowance: SessionCharge.allowance)
         var (batch, batchBytes, count) = ([[Value]](), 0, 0)
         var isDone = false
+        // Each row is a statement of its own, but its parent may be a later row.
+        let checks = table.referencingTables.containsBytewise(table.name) ? ["SET CONSTRAINTS \(ReservedNames.parentChecks)"] : []
+        func insertBatch(isLast: Bool) throws {
+            let (opening, closing) = (checks.map { Statement($0 + " DEFERRED") }, isLast ? checks.map { Statement($0 + " IMMEDIATE") } : [])
+            guard !batch.isEmpty || count > 0 && !closing.isEmpty else { return }
+            try withCurrentPlan(plan) { current in
+                // The rows were parsed and rounded for the columns as they were before the migration.
+                guard try current.migrations == plan.migrations || hasSameTypes() else { throw PostgresError(StoreError.outdatedPlan) }
+                try seedIdentities(for: current)
+                _ = try write(opening + batch.map(current.statement) + closing, of: current, mayCommit: isLast)
+            }
+            (batch, batchBytes) = ([], 0)
+        }
         while !isDone {
             if let data = try nextCopyData() { decoder.receive(data) } else { isDone = true }
             if isDone { decoder.finish() }
             try inputCharge.set(3 * decoder.bufferedBytes, for: "a row of COPY")
-            while let values = try nextRow(from: &decoder, table: table, columns, isBinary: format.kind == .binary) {
+            while let values = try nextRow(from: &decoder, table: table.name, columns, isBinary: format.kind == .binary) {
                 batch.append(values)
                 (batchBytes, count) = (batchBytes + values.memoryBytes + 16 * values.count + 192, count + 1)
                 if batchBytes < PostgresLimits.copyBatchBytes, (try? batchCharge.set(batchBytes, for: "COPY")) != nil { continue }
-                try insert(batch, with: plan, mayCommit: false, hasSameTypes)
-                (batch, batchBytes) = ([], 0)
+                try insertBatch(isLast: false)
             }
         }
-        if !batch.isEmpty { try insert(batch, with: plan, mayCommit: true, hasSameTypes) }
+        try insertBatch(isLast: true)
         return StatementOutcome(tag: .counted("COPY"), changes: count)
-    }
-
-    private func insert(_ rows: [[Value]], with first: StatementPlan, mayCommit: Bool, _ hasSameTypes: () throws -> Bool) throws {
-        try withCurrentPlan(first) { plan in
-            // The rows were parsed and rounded for the columns as they were before the migration.
-            guard try plan.migrations == first.migrations || hasSameTypes() else { throw PostgresError(StoreError.outdatedPlan) }
-            try seedIdentities()
-            _ = try write(rows.map(plan.statement), of: plan, mayCommit: mayCommit)
-        }
     }
 
     private func nextRow(from decoder: inout CopyDecoder, table: String, _ columns: [RelationColumn], isBinary: Bool) throws -> [Value]? {

@@ -40,7 +40,7 @@ extension PostgresSession {
         tracing?.willRun(plan)
         return try withCurrentPlan(plan) { plan in
             let statement = try plan.statement(parameters)
-            if plan.writes || plan.changesSequences { try seedIdentities() }
+            if plan.writes || plan.changesSequences { try seedIdentities(for: plan) }
             if plan.writes { return try write(statement, plan, formats: formats) }
             shared.statistics.reads.add(1, ordering: .relaxed)
             let encoder = output.isLatin1 ? nil : formats.flatMap(plan.encoder)

@@ -31,9 +31,9 @@ extension PostgresSession {
     }
 
     /// Finds the highest values of identity columns whose counters are unknown. All clients share the counters, so no rights apply.
-    func seedIdentities() throws {
+    func seedIdentities(for plan: StatementPlan) throws {
         awaitIdentities()
-        for probe in sequences.probes(for: identityCatalog) {
+        for probe in sequences.probes(for: identityCatalog, advancing: plan.advancedSequences) {
             do { sequences.seed(probe, highest: try unrestrictedValue(of: Statement(probe.sql))) } catch {
                 try control.checkInterruption()
                 // The statement may not need this sequence.

@@ -98,6 +98,8 @@ final class StatementPlan {
     var literals: [Value]?
     /// The statement calls `nextval` or `setval`.
     var changesSequences = false
+    /// See `TranslatedStatement.advancedSequences`.
+    private(set) var advancedSequences: [UInt32]? = []
     /// See `TranslatedStatement.hasCurrentTime`.
     private(set) var hasCurrentTime = false
     private var functionCount = 0
@@ -137,6 +139,7 @@ final class StatementPlan {
             preceding.append("SELECT ?\(translated.bindCount)")
         }
         changesSequences = translated.volatileFunctions.contains { $0 == "nextval" || $0 == "setval" }
+        advancedSequences = translated.advancedSequences
         (assumptionTest, hasCurrentTime) = (translated.assumptionTest, translated.hasCurrentTime)
         if translated.restartsIdentity { restartedTables = translated.tables }
         isVolatile = !translated.volatileFunctions.isEmpty

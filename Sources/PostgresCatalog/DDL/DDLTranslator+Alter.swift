@@ -213,12 +213,7 @@ extension DDLTranslator {
             actions += DefaultDraft.actions(try draftDefault(ParseTree.expression(text), column: column.name, type: type))
         }
 
-        // Django writes USING with a cast of the column to its new type.
-        let isPlain = try using.map { using in
-            try using.kind == "TypeCast" && using.child("arg").strings("fields") == [column.name]
-                && columnType(using.child("typeName")) == type
-        }
-        if isPlain ?? true, Self.keepsValues(from: column, to: type, declaredAs: target.declared.type) {
+        if try !rewrites(column, to: type, using: using) {
             alter(table.declared, column: column.name, actions)
         } else {
             guard column.declared.generated == nil else { throw node.unsupported("this type change of a generated column") }
@@ -231,7 +226,6 @@ extension DDLTranslator {
             let (name, own, other) = (quoted(table.name), quoted(column.name), quoted(Self.conversionColumn))
             alter(table.declared, ["ADD COLUMN " + target.sql()])
             plan.steps.append(.postgres("UPDATE public.\(name) SET \(other) = \(try using.map { try printer.text($0, as: type) } ?? own)"))
-            refuseChangedReferences(to: column, of: table, becoming: type)
             alter(table.declared, column: column.name, actions)
             plan.run("UPDATE \(name) SET \(own) = \(other) WHERE \(own) IS NOT \(other)")
             alter(table.declared, ["DROP COLUMN " + other])
@@ -242,23 +236,15 @@ extension DDLTranslator {
         return declared
     }
 
-    /// A conversion is an update, which would run the actions of foreign keys where PostgreSQL validates the keys again.
-    private mutating func refuseChangedReferences(to column: CatalogColumn, of table: CatalogTable, becoming type: PostgresType) {
-        let changesEquality = (column.type.base == .bpchar) != (type.base == .bpchar)
-        let isChanged = changesEquality ? "true" : "\(quoted(column.name))::text IS DISTINCT FROM \(quoted(Self.conversionColumn))::text"
-        for child in catalog.children(of: table) {
-            for constraint in child.constraints {
-                guard let key = constraint.foreignKey, key.parentTable === table.declared.id,
-                    key.parentColumns.containsBytewise(column.declared.id)
-                else { continue }
-                let message = quotedText(
-                    "this type change alters keys that table \"\(child.name)\" may reference: drop the constraint "
-                        + "\"\(constraint.name)\" first, and add it again afterwards")
-                let condition = "\(isChanged) AND EXISTS (SELECT 1 FROM public.\(quoted(child.name)))"
-                plan.steps.append(
-                    .postgres("SELECT patina_raise('0A000', \(message)) FROM public.\(quoted(table.name)) WHERE \(condition) LIMIT 1"))
-            }
+    /// Whether a type change computes the column's values again.
+    func rewrites(_ column: CatalogColumn, to type: PostgresType, using: ParseNode?) throws -> Bool {
+        // Django writes USING with a cast of the column to its new type.
+        let isPlain = try using.map { using in
+            try using.kind == "TypeCast" && using.child("arg").strings("fields") == [column.name]
+                && columnType(using.child("typeName")) == type
         }
+        let declaration = try ColumnDraft(name: Self.conversionColumn, type: type).declared.type
+        return isPlain == false || !Self.keepsValues(from: column, to: type, declaredAs: declaration)
     }
 
     /// Whether every stored value of the old type is also the stored form of the same value in the new type.

@@ -114,6 +114,7 @@ extension DDLTranslator {
                 guard cascades else { throw dependency(of: index, dependent) }
                 plan.notice("drop cascades to " + dependent)
                 alter(child.declared, ["DROP CONSTRAINT " + quoted(constraint.name)])
+                droppedForeignKeys.append((child.name, constraint.name))
             }
         }
     }

@@ -5,6 +5,7 @@ import PatinaSQLite
 import PatinaSchema
 
 /// Translates checks and index expressions again when their columns change type. Their SQLite text is valid only for the old types.
+/// Foreign keys are dropped and added again too, so that a conversion runs none of their actions and all rows are validated.
 extension DDLTranslator {
     /// Carries out the type changes of an ALTER TABLE, after its drops as in PostgreSQL. Returns the remaining actions.
     mutating func changeTypes(among actions: [ParseNode], in draft: inout DeclaredTable) throws -> [ParseNode] {
@@ -34,20 +35,48 @@ extension DDLTranslator {
         }
         if !checks.isEmpty { alter(draft, checks.map { "DROP CONSTRAINT " + quoted($0.name) }) }
         for index in indexes { plan.run("DROP INDEX " + quoted(index.name)) }
+        let references = foreignKeys(on: retyped.rewritten, of: old, dropping: dropped)
+        for reference in references { alter(reference.child, ["DROP CONSTRAINT " + quoted(reference.name)]) }
         for action in changes { try alter(&draft, action) }
 
         let new = CatalogTable(draft: draft, in: catalog)
         try checkKeys(on: retyped.converted, of: new)
         for check in checks where draft.constraints.contains(check) { try restore(check, of: old, in: new) }
         for index in indexes where draft.indexes.contains(index) { try restore(index, of: old, in: new) }
+        for reference in references { alter(reference.child, ["ADD CONSTRAINT \(quoted(reference.name)) \(reference.definition)"]) }
         return remaining
     }
 
-    /// The ids of the columns whose stored values change their form, and of the numbers that only get a wider range.
-    private func retypedColumns(_ changes: [ParseNode], of table: CatalogTable, dropping dropped: [String]) throws
-        -> (converted: BytewiseSet, widened: BytewiseSet)
+    /// The foreign keys from and to these columns that outlast the statement, and that the client may change.
+    private func foreignKeys(on ids: BytewiseSet, of table: CatalogTable, dropping dropped: [String])
+        -> [(child: DeclaredTable, name: String, definition: String)]
     {
-        var (converted, widened, earlier): (BytewiseSet, BytewiseSet, BytewiseSet) = ([], [], [])
+        ([table] + catalog.children(of: table).filter { $0.name !== table.name }).flatMap { child in
+            child.declared.constraints.compactMap { constraint in
+                guard case .foreignKey(let key) = constraint.kind,
+                    let parent = key.parentTable === table.declared.id ? table : catalog.table(id: key.parentTable),
+                    scope.session.mayWrite(child.name), scope.session.mayWrite(parent.name)
+                else { return nil }
+                let (own, other) = (key.columns.compactMap(child.column(id:)), key.parentColumns.compactMap(parent.column(id:)))
+                let local = (child === table ? own : []) + (parent === table ? other : [])
+                guard local.contains(where: { ids.contains($0.declared.id) }), !local.map(\.name).contains(where: dropped.containsBytewise),
+                    !droppedForeignKeys.contains(where: { $0.table === child.name && $0.name === constraint.name })
+                else { return nil }
+                let lists = [own, other].map { $0.map { quoted($0.name) }.joined(separator: ", ") }
+                let definition =
+                    "FOREIGN KEY (\(lists[0])) REFERENCES \(quoted(parent.name)) (\(lists[1])) ON DELETE \(key.onDelete.rawValue) "
+                    + "ON UPDATE \(key.onUpdate.rawValue) \(key.deferral.rawValue)"
+                return (child.declared, constraint.name, definition + constraint.annotations.clauses)
+            }
+        }
+    }
+
+    /// The ids of the columns whose stored values change their form, of the numbers that only get a wider range, and of the columns whose
+    /// values are computed again.
+    private func retypedColumns(_ changes: [ParseNode], of table: CatalogTable, dropping dropped: [String]) throws
+        -> (converted: BytewiseSet, widened: BytewiseSet, rewritten: BytewiseSet)
+    {
+        var (converted, widened, rewritten, earlier) = (BytewiseSet(), BytewiseSet(), BytewiseSet(), BytewiseSet())
         for change in changes {
             let (column, definition) = (try column(change.string("name") ?? "", of: table), try change.child("def"))
             let (id, type) = (column.declared.id, try columnType(definition.child("typeName")))
@@ -73,9 +102,10 @@ extension DDLTranslator {
             } else if type != column.type, type.kind != .text {
                 widened.insert(id)
             }
+            if try rewrites(column, to: type, using: definition.node("raw_default")) { rewritten.insert(id) }
             if type != column.type { try checkWidening(ofGenerated: column, in: table) }
         }
-        return (converted, widened)
+        return (converted, widened, rewritten)
     }
 
     /// The column's default in PostgreSQL's dialect.

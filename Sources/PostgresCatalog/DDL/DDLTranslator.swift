@@ -14,6 +14,8 @@ package struct DDLTranslator {
     /// The folded names of the relations that the statement has created and dropped so far.
     var newNames: BytewiseSet = []
     var droppedNames: BytewiseSet = []
+    /// The foreign keys that the statement has dropped together with the key that they reference.
+    var droppedForeignKeys: [(table: String, name: String)] = []
 
     var catalog: SchemaCatalog { scope.catalog }
     var translator: Translator { Translator(scope: scope, context: context) }

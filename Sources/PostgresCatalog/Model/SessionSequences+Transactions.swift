@@ -5,7 +5,11 @@ import PatinaPostgresTypes
 /// The changes to counters that take effect only if their transaction commits.
 extension SessionSequences {
     /// The queries to run before a statement that may call `nextval`. Usually there are none.
-    package func probes(for catalog: SchemaCatalog) -> [IdentityProbe] {
+    /// - Parameter oids: the sequences from which the statement may take values, or nil for any.
+    package func probes(for catalog: SchemaCatalog, advancing oids: [UInt32]?) -> [IdentityProbe] {
+        if oids?.isEmpty != true {
+            for sequence in catalog.sequences where oids?.contains(sequence.oid) ?? true { allocator.willUse(sequence) }
+        }
         failedProbes.withLock { if !$0.isEmpty { $0 = [:] } }
         let changes = changes.withLock { $0 }
         guard changes.count > 0 else { return catalog.probes(from: allocator) }

@@ -27,6 +27,13 @@ extension ExpressionAnalyzer {
             translation.volatileFunctions.append(name)
             translation.volatileUses += 1
         }
+        if name == "nextval" {
+            if case .integer(let value)? = arguments.first?.constant, let oid = UInt32(exactly: value) {
+                if translation.advancedSequences?.contains(oid) == false { translation.advancedSequences?.append(oid) }
+            } else {
+                translation.advancedSequences = nil
+            }
+        }
         if function.isAggregate { return try aggregate(function, arguments, node) }
 
         for (field, words) in [

@@ -11,8 +11,9 @@ struct FromAnalyzer {
         var extendsLeft = false
         /// Whether a function or a LATERAL subquery in it uses another item.
         var isLateral = false
-        /// Set if the item is a table-valued function.
-        var functionAlias: String?
+        /// Set if the item is a subquery, a view or a function, whose rows SQLite computes.
+        var computedAlias: String?
+        var isFunction = false
 
         var columns: [RangeEntry.Column] { entries.filter { !$0.needsQualifier }.flatMap(\.visibleColumns) }
     }
@@ -25,8 +26,10 @@ struct FromAnalyzer {
     /// Returns the SQL, or nil for an empty list. Entries that the level already has, such as the target of an UPDATE, stay first.
     func clause(_ nodes: [ParseNode]) throws -> String? {
         var (parts, entries) = ([String](), [RangeEntry]())
+        // PostgreSQL turns EXISTS into a join.
+        let isJoined = nodes.count > 1 || !level.entries.isEmpty || level.isExistenceTest
         for node in nodes {
-            let item = try item(node, preceding: entries)
+            let item = try item(node, preceding: entries, isJoined: isJoined)
             try checkNames(level.entries + entries, item.entries)
             parts.append(parts.isEmpty || !item.extendsLeft ? item.sql : try parenthesized(item, node))
             entries += item.entries
@@ -46,8 +49,23 @@ struct FromAnalyzer {
         return "(\(item.sql))"
     }
 
+    /// SQLite may compute an item again for each row of a join, so a volatile one is materialized. A subquery that stands alone is not,
+    /// because its reader may need only its first rows.
     /// - Parameter preceding: The entries that a LATERAL item may use.
-    private func item(_ node: ParseNode, preceding: [RangeEntry]) throws -> Item {
+    private func item(_ node: ParseNode, preceding: [RangeEntry], isJoined: Bool = true) throws -> Item {
+        let volatileUses = translation.volatileUses
+        var item = try plainItem(node, preceding: preceding)
+        guard let alias = item.computedAlias, translation.volatileUses > volatileUses, !item.isLateral, isJoined || item.isFunction else {
+            return item
+        }
+        let name = plans.newAlias()
+        (item.sql, item.isFunction) = (
+            "(WITH \(name) AS MATERIALIZED (SELECT * FROM \(item.sql)) SELECT * FROM \(name)) AS \(alias)", false
+        )
+        return item
+    }
+
+    private func plainItem(_ node: ParseNode, preceding: [RangeEntry]) throws -> Item {
         switch node.kind {
         case "RangeVar": try relation(node)
         case "RangeSubselect": try subquery(node, preceding: preceding)
@@ -93,7 +111,7 @@ struct FromAnalyzer {
             }
             source = "(\(plans.subquery(plan)))"
         }
-        return Item(sql: "\(source) AS \(alias)", entries: [try Self.aliased(entry, node.node("alias"))])
+        return Item(sql: "\(source) AS \(alias)", entries: [try Self.aliased(entry, node.node("alias"))], computedAlias: alias)
     }
 
     private func use(_ table: CommonTable, _ node: ParseNode) throws {
@@ -186,7 +204,8 @@ struct FromAnalyzer {
             ? try plans.terms.lateralRows(of: plans.sql(plan), width: plan.outputs.count, at: node.start) : "(\(plans.subquery(plan)))"
         let outputs = plans.columns(of: plan, alias: alias, depth: level.depth, keepsStored: !isLateral)
         return Item(
-            sql: "\(source) AS \(alias)", entries: [try Self.aliased(entry(nil, outputs), node.node("alias"))], isLateral: isLateral)
+            sql: "\(source) AS \(alias)", entries: [try Self.aliased(entry(nil, outputs), node.node("alias"))], isLateral: isLateral,
+            computedAlias: alias)
     }
 
     // MARK: Functions
@@ -214,7 +233,8 @@ struct FromAnalyzer {
         entry.presence = column(columns.count - (node.flag("ordinality") ? 1 : 0), .int8)
         return Item(
             sql: "\(try plans.terms.rows(of: calls, at: node.start)) AS \(alias)", entries: [try Self.aliased(entry, node.node("alias"))],
-            isLateral: calls.flatMap(\.arguments).contains { $0.depths?.contains(level.depth) == true }, functionAlias: alias)
+            isLateral: calls.flatMap(\.arguments).contains { $0.depths?.contains(level.depth) == true }, computedAlias: alias,
+            isFunction: true)
     }
 
     /// One call, or one for each argument of `unnest(a, b)`.
@@ -248,7 +268,9 @@ struct FromAnalyzer {
             throw failure("42P10", "the combining JOIN type must be INNER or LEFT for a LATERAL reference", at: node.node("rarg")?.start)
         }
         // SQLite 3.40 omits a function's arguments when it looks for the unmatched rows of a right join.
-        if extendsLeft, let alias = right.functionAlias { right.sql = "(SELECT * FROM \(right.sql) LIMIT -1 OFFSET 0) AS \(alias)" }
+        if extendsLeft, right.isFunction, let alias = right.computedAlias {
+            right.sql = "(SELECT * FROM \(right.sql) LIMIT -1 OFFSET 0) AS \(alias)"
+        }
 
         let expressions = ExpressionAnalyzer(translation: translation, level: level, clause: ExpressionAnalyzer.joinClause)
         var conditions = try level.seeing(left.entries + right.entries) {

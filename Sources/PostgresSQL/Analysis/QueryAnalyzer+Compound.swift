@@ -122,7 +122,7 @@ extension QueryAnalyzer {
                 at: node.position)
         }
         try query.allow("op", "all", "larg", "rarg", "limitOption")
-        let start = try nested.typedPlan(query.child("larg"))
+        var start = try nested.typedPlan(query.child("larg"))
         var shape = SelectPlan(depth: start.depth)
         shape.outputs = start.outputs.map {
             SelectPlan.Output(name: $0.name, term: Term(.constant(.null), type: $0.term.type, fields: $0.term.fields))
@@ -143,9 +143,32 @@ extension QueryAnalyzer {
                         + "but type \(type.sqlName) overall", hint: "Cast the output of the non-recursive term to the correct type.",
                     at: output.term.position)
             }
-            if !query.flag("all") { _ = try output.term.key() }
         }
         try convert(&step, to: types)
+        if !query.flag("all") {
+            try plans.project(&start) { try $0.map { try uniquelySpelled($0, in: query) } }
+            try plans.project(&step) { try $0.map { try uniquelySpelled($0, in: query) } }
+        }
         return "\(operand(start, isFirst: false)) UNION\(query.flag("all") ? " ALL" : "") \(plans.sql(step))"
+    }
+
+    /// A recursive UNION cannot compare by keys, so it refuses values that could equal one with another spelling.
+    private func uniquelySpelled(_ term: Term, in query: ParseNode) throws -> Term {
+        func hasOneSpelling(_ type: PostgresType, fields: [PostgresFunction.Column]? = nil) -> Bool {
+            if let element = type.element { return hasOneSpelling(element) }
+            if type.kind == .record { return fields?.allSatisfy { hasOneSpelling($0.type) } ?? false }
+            return ![.interval, .jsonb, .numeric, .float].contains(type.kind) && type.base != .bpchar
+        }
+        _ = try term.key()
+        if term.type.ordering != .key || hasOneSpelling(term.type, fields: term.fields) { return term }
+        let hint = "Use UNION ALL, or cast the column to text."
+        guard term.type.kind == .jsonb else {
+            throw PostgresError.unsupported("a recursive UNION of the type \(term.type)", hint: hint, position: query.start)
+        }
+        let check = BoundFunction("recursive union", [term.type], term.type) { call in
+            guard try PostgresType.isPadded(jsonb: call[0]) else { return call[0] }
+            throw PostgresError.unsupported("a recursive UNION of jsonb numbers with trailing zeros, such as 1.0,", hint: hint)
+        }
+        return Term(calling: check, [term])
     }
 }

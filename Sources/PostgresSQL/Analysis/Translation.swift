@@ -54,6 +54,7 @@ final class Translation {
     var tables: [String] = []
     /// One entry for each call.
     var volatileFunctions: [String] = []
+    var advancedSequences: [UInt32]? = []
     /// The number of volatile calls, and of uses of WITH queries that have one.
     var volatileUses = 0
     var catalogUses: [CatalogUse] = []

@@ -47,6 +47,7 @@ final class PlanEmitter {
     func subquery(_ plan: SelectPlan) -> String {
         var plan = plan
         // An OFFSET keeps SQLite from merging the subquery into its parent, which would repeat volatile calls and drop the order.
+        // It does not keep a join from running the subquery again. `FromAnalyzer` prevents that.
         if plan.hasVolatileArm { plan.compound = nil }
         if plan.compound == nil, plan.hasVolatileArm || plan.traits.contains(.volatile) || !plan.order.isEmpty, plan.limit == nil {
             plan.limit = " LIMIT -1 OFFSET 0"

@@ -36,6 +36,8 @@ package struct TranslatedStatement: Sendable {
     package var readsCatalog = false
     /// The names of the volatile functions that the statement calls, such as `nextval`.
     package var volatileFunctions: [String] = []
+    /// The OIDs that the statement passes to `nextval`. Nil if one of them is not a constant.
+    package var advancedSequences: [UInt32]? = []
     /// TRUNCATE ... RESTART IDENTITY, which the caller carries out for `tables`.
     package var restartsIdentity = false
     /// The failure of a constant expression. PostgreSQL reports it when it plans the statement: after Parse, and before any result.

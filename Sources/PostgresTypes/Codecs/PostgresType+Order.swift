@@ -8,6 +8,9 @@ extension PostgresType {
         return key
     }
 
+    /// Whether a `jsonb` value has another spelling than the shortest of its equals.
+    package static func isPadded(jsonb value: Value) throws -> Bool { try PostgresJSON(value).hasPaddedNumber() }
+
     /// -1, 0 or 1.
     func compare(_ left: Value, _ right: Value) throws -> Int {
         if case .integer(let first) = left, case .integer(let second) = right { return first < second ? -1 : first == second ? 0 : 1 }
@@ -50,6 +53,17 @@ extension PostgresType {
             key.append(0)
         case .json, .void: throw PostgresError("42883", "could not identify an equality operator for type \(self)")
         }
+    }
+}
+
+extension PostgresJSON {
+    /// Whether the fraction of a number ends in 0. Equal `jsonb` values differ in nothing else.
+    fileprivate func hasPaddedNumber() throws -> Bool {
+        if kind == .number { return text.contains(UInt8(ascii: ".")) && text.last == UInt8(ascii: "0") }
+        guard kind == .array || kind == .object else { return false }
+        var isFound = false
+        try forEachMember { _, value in isFound = try isFound || value.hasPaddedNumber() }
+        return isFound
     }
 }
 

@@ -6,6 +6,8 @@ package enum ReservedNames {
     package static let infix = "__patina"
     /// The PostgreSQL port stages the values of a type change in this column, and drops it in the same statement.
     package static let conversionColumn = "patina_converted"
+    /// In SET CONSTRAINTS, it stands for the checks of all foreign keys that a written row has a parent. COPY defers them until it ends.
+    package static let parentChecks = "__patina_parents"
     /// The PostgreSQL port adds this condition to a conflict target that only has to catch a primary key with the same stored values.
     package static let storedKeyCondition = "WHERE 'patina_stored_key'"
 

@@ -2,6 +2,10 @@
 protocol RowWatcher: AnyObject {
     func transactionBegins()
 
+    func savepointOpened(_ number: Int)
+
+    func rolledBack(to number: Int)
+
     /// Called by the preupdate hook, so it must not run statements.
     func rowChanges(_ operation: Int32, _ values: HookValues, in table: Table)
 

@@ -58,6 +58,7 @@ enum SavepointModule {
             guard let context = context(of: table) else { return SQLITE_OK }
             context.buffer.savepointOpened(Int(number))
             context.recorder?.savepointOpened(Int(number))
+            context.watcher?.savepointOpened(Int(number))
             return SQLITE_OK
         }
         module.pointee.xRelease = { _, _ in SQLITE_OK }
@@ -65,6 +66,7 @@ enum SavepointModule {
             guard let context = context(of: table) else { return SQLITE_OK }
             context.buffer.rolledBack(to: Int(number))
             context.recorder?.rolledBack(to: Int(number))
+            context.watcher?.rolledBack(to: Int(number))
             return SQLITE_OK
         }
         return module

@@ -22,6 +22,14 @@ final class ConstraintEnforcer: RowWatcher {
         let values: [Value]
     }
 
+    /// What SET CONSTRAINTS has chosen, for all deferrable constraints and by folded name.
+    private struct Deferrals {
+        var all: Bool?
+        var byName: BytewiseDictionary<Bool> = [:]
+
+        var isEmpty: Bool { all == nil && byName.isEmpty }
+    }
+
     private let connection: Connection
     private let context: CaptureContext
     private var cachedRules: ConstraintRules
@@ -30,9 +38,9 @@ final class ConstraintEnforcer: RowWatcher {
     private var childRows: [(rule: Int, identity: [Value])] = []
     private var parentChanges: [ParentChange] = []
     private var deferredKeys: [DeferredKey] = []
-    /// What SET CONSTRAINTS has chosen in this transaction, for all deferrable constraints and by folded name.
-    private var defersAll: Bool?
-    private var defersByName: BytewiseDictionary<Bool> = [:]
+    private var deferrals = Deferrals()
+    /// The deferrals when savepoint number n was opened. A savepoint without an entry had none.
+    private var savedDeferrals: [Deferrals] = []
     /// How the running statement handles conflicts.
     private var conflicts: ConflictPlan?
     private var lastPlanner: ConflictPlanner?
@@ -94,22 +102,29 @@ final class ConstraintEnforcer: RowWatcher {
         // A background restore of a column is captured too, but has no statements that would clear these.
         forgetChanges()
         if !deferredKeys.isEmpty { deferredKeys = [] }
-        if !defersByName.isEmpty { defersByName = [:] }
-        defersAll = nil
+        if !deferrals.isEmpty || !savedDeferrals.isEmpty { (deferrals, savedDeferrals) = (Deferrals(), []) }
     }
+
+    func savepointOpened(_ number: Int) {
+        guard number >= 0, !deferrals.isEmpty || !savedDeferrals.isEmpty else { return }
+        while savedDeferrals.count <= number { savedDeferrals.append(Deferrals()) }
+        savedDeferrals[number] = deferrals
+    }
+
+    func rolledBack(to number: Int) { deferrals = savedDeferrals.indices.contains(number) ? savedDeferrals[number] : Deferrals() }
 
     func transactionEnds() throws(StoreError) { try checkDeferredKeys { _ in true } }
 
     /// Runs SET CONSTRAINTS.
     func set(_ modes: ConstraintModes) throws(StoreError) {
-        for name in modes.names ?? [] { defersByName[folded(name)] = modes.isDeferred }
-        if modes.names == nil { (defersAll, defersByName) = (modes.isDeferred, [:]) }
+        for name in modes.names ?? [] { deferrals.byName[folded(name)] = modes.isDeferred }
+        if modes.names == nil { deferrals = Deferrals(all: modes.isDeferred) }
         if !modes.isDeferred { try checkDeferredKeys { !isDeferred($0) } }
     }
 
     private func isDeferred(_ rule: ForeignKeyRule) -> Bool {
         guard rule.key.deferral != .notDeferrable else { return false }
-        return defersByName[folded(rule.constraint.name)] ?? defersAll ?? (rule.key.deferral == .initiallyDeferred)
+        return deferrals.byName[folded(rule.constraint.name)] ?? deferrals.all ?? (rule.key.deferral == .initiallyDeferred)
     }
 
     /// The keys stay noted, because ROLLBACK TO may undo what has satisfied them.
@@ -285,7 +300,9 @@ final class ConstraintEnforcer: RowWatcher {
     private static let stillReferenced = "the row is still referenced; delete or change the referencing rows first"
 
     private func deferOrFail(_ rule: ForeignKeyRule, _ cause: ViolatedKey.Cause, _ values: [Value], _ advice: String) throws(StoreError) {
-        guard isDeferred(rule) else { throw violation(of: rule, cause, values, advice) }
+        guard isDeferred(rule) || cause == .missingParent && deferrals.byName[ReservedNames.parentChecks] == true else {
+            throw violation(of: rule, cause, values, advice)
+        }
         deferredKeys.append(DeferredKey(table: rule.child.id, constraint: rule.constraint.id, cause: cause, values: values))
     }
 
@@ -318,7 +335,8 @@ final class ConstraintEnforcer: RowWatcher {
             let key = cachedRules.foreignKeys[change.rule]
             let (rule, child) = (key.rule, quoted(key.child.name))
             let action = change.new == nil ? rule.key.onDelete : rule.key.onUpdate
-            guard action != .noAction else {
+            // A type change runs no actions, not even those of a foreign key that its client may not drop.
+            guard action != .noAction, rule.parent.column(named: ReservedNames.conversionColumn) == nil else {
                 unchecked.append(change)
                 continue
             }

@@ -79,7 +79,7 @@ class KeyGenerator:
             yield Step(f"ALTER TABLE {self.child} ADD {reference}")
         for _ in range(WRITES):
             table = self.pick(self.parent, self.child)
-            if len(self.family.types) > 1 and self.random.random() < 0.03:
+            if len(self.family.types) > 1 and self.random.random() < 0.12:
                 yield from self.change_type(table)
             yield self.write(table)
         for table in self.types:

@@ -167,7 +167,7 @@ package final class SQLSession {
     private func run(_ plan: PostgresPlan, _ execute: Executor) throws -> QueryAnswer {
         let catalog = try currentScope().catalog
         if plan.translated.writes || !plan.translated.volatileFunctions.isEmpty {
-            for probe in sequences.probes(for: catalog) {
+            for probe in sequences.probes(for: catalog, advancing: plan.translated.advancedSequences) {
                 sequences.seed(probe, highest: try execute([Statement(probe.sql)]).rows.first?.first ?? .null)
             }
         }

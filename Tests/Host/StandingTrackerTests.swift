@@ -115,6 +115,22 @@ import Testing
         #expect(view.at(902, nil, .sound) == .trusted && view.hosts[Self.peer]?.failures == [] && view.tracker.failingMembers == [])
     }
 
+    @Test(
+        "standings: a setback applies while its version is overdue, even if later reports lack it (the version arrives)",
+        arguments: [true, false])
+    func setbacks(arrives: Bool) {
+        let view = View()
+        var named = CheckEvidence.current(version: 3)
+        named.setbacks = [.init(tag: 6, version: 2), .init(tag: 7, version: 3)]
+        view.at(1, nil, .init(checks: named, hasArrived: false, isMerged: { $0 < 3 }))
+        #expect(view.hosts[Self.peer]?.failures == [] && view.tracker.needsClock)
+        #expect(view.at(2) == .trusted && view.hosts[Self.peer]?.failures == [7] && view.tracker.failingMembers == [])
+        view.at(3, nil, .init(checks: .current(version: 4), hasArrived: false, isMerged: { $0 < 3 }))
+        #expect(view.hosts[Self.peer]?.failures == [7])
+        view.at(4, nil, .init(checks: .current(version: 4), hasArrived: !arrives, isMerged: { _ in arrives }))
+        #expect(view.hosts[Self.peer]?.failures == [] && !view.tracker.needsClock)
+    }
+
     @Test("standings: with failures that are not named, or were known before a restart, only the last known health is left")
     func unnamedFailures() {
         let (view, restarted) = (View(), View(failing: [Self.peer]))

@@ -29,6 +29,7 @@ import Testing
         let first = try RegisteredHost(path: path, now: { .zero }, wallClock: { Self.stop })
         await first.registry.open()
         try await first.registry.take(stored, of: "up")
+        await first.registry.found(stored, of: "up")
         let timekeeper = Task { await first.registry.keepTimes() }
         timekeeper.cancel()
         await timekeeper.value
@@ -50,7 +51,30 @@ import Testing
             let deadline = Instant.now + .seconds(60)
             while evidence(host)?.state == .unpublished, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
             let version = try #require(UInt64(try host.version()))
-            #expect(try status(host) == "critical" && host.reported.withLock { $0 } == OwnChecks(.current(version: version)))
+            var current = CheckEvidence.current(version: version)
+            current.setbacks = [.init(tag: named.failures[0], version: version)]
+            #expect(try status(host) == "critical" && host.reported.withLock { $0 } == OwnChecks(current))
+            try await host.registry.report("up", Self.passing)
+            #expect(evidence(host)?.setbacks == [])
+        }
+    }
+
+    @Test("evidence: a drain or a deregistration is named while it waits, and then with its version", arguments: [true, false])
+    func withdrawal(drains: Bool) async throws {
+        try await withDefinitions { path in
+            let host = try await restarted(path, Self.ttl, Self.passing, after: 1)
+            await host.registry.open()
+            await host.registry.enter("web")
+            let request = Task { [registry = host.registry] in
+                if drains { try await registry.setMaintenance(of: "web", true, reason: "") } else { try await registry.deregister("web") }
+            }
+            let deadline = Instant.now + .seconds(60)
+            while evidence(host)?.isCurrent == true, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
+            let tag = CheckEvidence.tag(ofCheck: drains ? "_service_maintenance:web" : "_deregistered:web", status: "critical")
+            #expect(evidence(host)?.failures == [tag])
+            await host.registry.leave("web")
+            try await request.value
+            #expect(evidence(host)?.isCurrent == true && evidence(host)?.setbacks.map(\.tag) == [tag])
         }
     }
 
@@ -115,13 +139,30 @@ import Testing
         }
     }
 
-    @Test("evidence: a stale check without a new result fails")
+    @Test("evidence: a stale check without a new result fails, until its first success")
     func silentProbe() async throws {
         try await withDefinitions { path in
-            let host = try await restarted(path, Self.probe, Self.passing, after: 60)
+            let host = try await restarted(path, Self.probe + #","SuccessBeforePassing":3"#, Self.passing, after: 60)
             await host.registry.open()
             await host.registry.failUnverifiedChecks()
             #expect(try status(host) == "critical" && evidence(host)?.isCurrent == true)
+            await host.registry.found(Self.passing, of: "up")
+            #expect(try status(host) == "passing")
+        }
+    }
+
+    @Test("evidence: a process without a result passes on the times that it has inherited (check)", arguments: [ttl, probe])
+    func crashLoop(fields: String) async throws {
+        try await withDefinitions { path in
+            var host = try await restarted(path, fields, Self.passing, after: 10)
+            for seconds in [20, 35] as [Int64] {
+                await host.registry.restore()
+                #expect(evidence(host)?.isCurrent == true)
+                await host.registry.saveTimes(hasStopped: false)
+                host = try RegisteredHost(path: path, tables: host.tables, now: { .zero }, wallClock: { Self.stop + seconds * 1_000 })
+            }
+            await host.registry.restore()
+            #expect(evidence(host) == .verifying)
         }
     }
 
@@ -145,7 +186,7 @@ import Testing
             try CheckDefinition(try JSONValue(json: Array(#"{"Name":"up",\#(Self.probe)}"#.utf8)))
         )
         func rest(_ times: CheckTimes?, _ check: CheckDefinition, after seconds: Int64...) -> [Int64?] {
-            seconds.map { times?.remainingTime(of: check, wall: Self.stop + $0 * 1_000).components.seconds }
+            seconds.map { second in times.map { max(0, $0.remainingTime(of: check, wall: Self.stop + second * 1_000).components.seconds) } }
         }
         var times = CheckTimes(runningAt: Self.stop, hasStopped: true)
         #expect(rest(times, probe, after: -5, 0, 24, 25) == [0, 25, 1, 0] && rest(times, ttl, after: -4, 10, 30) == [30, 20, 0])
@@ -153,7 +194,8 @@ import Testing
         #expect(rest(times, ttl, after: -5, 0, 10) == [0, 10, 0])
         // A process that was killed may have had an update after it wrote the file.
         times.hasStopped = false
-        #expect(rest(times, ttl, after: 0, 15) == [15, 0])
+        #expect(times.grace(of: ttl, wall: Self.stop) == .seconds(15) && times.grace(of: ttl, wall: Self.stop + 15_000) == nil)
+        #expect(times.timeToVerify(wall: Self.stop + 10_000) == .seconds(3) && times.timeToVerify(wall: Self.stop + 60_000) == .zero)
         try await withDefinitions { [times] path in
             #expect(CheckTimes.read(AgentFile(path)) == nil)
             try AgentFile(path).replace(with: times.bytes, isDurable: false)

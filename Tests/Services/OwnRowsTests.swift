@@ -100,7 +100,7 @@ import Testing
         }
     }
 
-    @Test("own rows: a reinstalled host deregisters what its predecessor had, except what an operator set for the host")
+    @Test("own rows: a reinstalled host deregisters what its predecessor had, but keeps a drain that its own node has written")
     func setUpAnew() async throws {
         try await withDefinitions { path in
             let host = try RegisteredHost(path: path)
@@ -117,6 +117,7 @@ import Testing
             try host.tables.show(ActorID(high: 1, low: 1), host: "h", address: "10.0.0.2:1", .down)
             await again.registry.checkHostNames()
             await again.registry.reconcileRows()
+            await again.registry.endForeignMaintenance()
             #expect(try host.tables.texts("SELECT id FROM consul_services").isEmpty)
             #expect(try host.checks().map { $0[0] } == ["_node_maintenance"])
         }

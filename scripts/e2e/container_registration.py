@@ -172,25 +172,38 @@ def test_outages(workspace: Workspace) -> None:
     host.expect({9005: True}, "without containers.socket")
 
 
-def test_unwatched_container(workspace: Workspace) -> None:
-    """Without the engine and without a probe, a container gives way to another host's instance."""
+def test_end_without_inspection(workspace: Workspace) -> None:
+    """The end of a container does not wait for an inspection that hangs, and the outdated response does not undo it."""
     host = DockerHost(workspace)
-    other = CatalogAgent(workspace, "other", [host]).start()
     host.docker.run("plain", 9001, WEB)
-    other.cli("service", "register", "web", "--port", 9002)
-    host.expect({9001: True, 9002: True}, "after the start")
-    host.docker.failures["/"] = (500, b"Stuck")
-    host.expect({9001: False, 9002: True}, "without the engine")
-    host.docker.failures = {}
-    host.expect({9001: True, 9002: True}, "after its recovery")
+    host.expect({9001: True}, "after the start")
+    answer, hangs, proceed = host.docker.answer, threading.Event(), threading.Semaphore(0)
+
+    def answer_late(path: str) -> tuple[int, bytes]:
+        response = answer(path)
+        if host.docker.containers["plain"]["Id"] in path:
+            hangs.set()
+            proceed.acquire(timeout=60)
+        return response
+
+    host.docker.answer = answer_late
+    hangs.wait(30)
+    host.docker.change("plain", "die", Status="exited", ExitCode=1)
+    wait_until(lambda: host.health() == {9001: False}, 10, "the container is critical")
+    hangs.clear()
+    proceed.release()
+    hangs.wait(30)
+    time.sleep(0.5)
+    check_equal(host.health(), {9001: False}, "after the outdated response")
 
 
 def test_engine_away(workspace: Workspace) -> None:
-    """Without the engine, a container follows its probe or keeps its state, unless the agent was down for long too."""
+    """Without the engine, a container follows its probe or keeps its state, which outlives the agent only for a while."""
     host, listener = DockerHost(workspace), Listener("127.0.0.1")
     host.docker.run("probed", listener.port, PROBED)
     host.docker.run("plain", 9001, WEB)
-    healthy = {listener.port: True, 9001: True}
+    CatalogAgent(workspace, "other", [host]).start().cli("service", "register", "web", "--port", 9002)
+    healthy = {listener.port: True, 9001: True, 9002: True}
     host.expect(healthy, "after the start")
     host.docker.failures["/"] = (500, b"Stuck")
     end = time.monotonic() + CRITICAL_AFTER + 2
@@ -200,13 +213,13 @@ def test_engine_away(workspace: Workspace) -> None:
     check_equal(host.terminate(30)[0], 0, "the exit code")
     host.start()
     listener.conduct = "close"
-    host.expect({listener.port: False, 9001: True}, "after a restart of the agent and a failure of the application")
+    host.expect({**healthy, listener.port: False}, "after a restart of the agent and a failure of the application")
     listener.conduct = "hold"
     host.expect(healthy, "after its recovery")
     check_equal(host.terminate(30)[0], 0, "the exit code")
     time.sleep(CRITICAL_AFTER)
     host.start()
-    host.expect({listener.port: False, 9001: False}, "after a long absence, in which the ports may have changed hands")
+    host.expect({**healthy, 9001: False}, "after a long absence")
     host.docker.failures = {}
     host.expect(healthy, "with the engine")
 

@@ -34,3 +34,26 @@ def test_survivor(workspace: Workspace) -> None:
     old.kill()
     wait_until(lambda: (served("web"), served("db")) == ([1], []), PATIENCE, "the survivor repairs the rows")
     wait_until(lambda: not is_reported(new), PATIENCE, "the problem ends")
+
+
+def test_rebuilt_host(workspace: Workspace) -> None:
+    """A host that is rebuilt on an empty disk does not inherit its predecessor's drain, but keeps its own across a restart."""
+    peer = CatalogAgent(workspace, "peer", lines='host_name = "peer"').start()
+
+    def put(agent: CatalogAgent, path: str, body: str | None = None) -> None:
+        check_equal(Client(agent.consul_port).request("PUT", f"/v1/agent/{path}", body).status, 200, path)
+
+    def served() -> list[int] | None:
+        answer = Client(peer.consul_port).request("GET", "/v1/health/service/web?passing")
+        return [each["Service"]["Port"] for each in answer.json] if answer.status == 200 else None
+
+    for port in (1, 2):
+        host = CatalogAgent(workspace, f"host{port}", [peer], lines='host_name = "twin"').start()
+        put(host, "service/register", json.dumps({"Name": "web", "Port": port}))
+        wait_until(lambda port=port: served() == [port], PATIENCE, f"instance {port} is served")
+        put(host, "maintenance?enable=true")
+        wait_until(lambda: served() == [], PATIENCE, "the drain arrives")
+        host.terminate()
+    host.start()
+    wait_until(lambda: host.client().request("GET", "/v1/ready").status == 200, PATIENCE, "the host is ready")
+    check_equal(host.client().scalar("SELECT count(*) FROM consul_checks WHERE id = '_node_maintenance'"), 1, "its own drain")

@@ -23,7 +23,7 @@ extension Settings {
         ) { (reader, key, new) throws(ConfigurationError) in new.services.containers.network = try reader.string(key) },
         Setting(
             "containers.critical_after_secs", ours: true, "30",
-            "seconds after which an unreadable container [can become critical](containers.md#health), 20 to 86400"
+            "seconds for which a container's last state [outlives the agent](containers.md#health), 20 to 86400"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let seconds = try reader.duration(key, in: 20...86_400) { new.services.containers.criticalAfter = .seconds(seconds) }
         },

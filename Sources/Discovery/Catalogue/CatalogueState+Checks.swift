@@ -2,6 +2,16 @@ import PatinaCore
 import PatinaJSON
 import PatinaProtocol
 
+extension HealthCheck {
+    static let unstoredOutput = "This change is not stored here yet"
+
+    /// - Parameter service: empty for the whole host.
+    static func maintenanceID(of service: String) -> String { service.isEmpty ? "_node_maintenance" : "_service_maintenance:\(service)" }
+
+    /// The check that a deregistered service fails until its row is deleted. It is never stored.
+    static func deregistrationID(of service: String) -> String { "_deregistered:\(service)" }
+}
+
 /// Decodes instances, and the checks of hosts and instances.
 extension CatalogueState {
     func instance(_ place: Place) -> ServiceInstance? {
@@ -39,7 +49,21 @@ extension CatalogueState {
     }
 
     private func checks(on name: String, of serviceID: String, tags: [String]) -> [HealthCheck] {
-        hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0.wrappedValue, on: name, tags) } ?? []
+        let stored = hosts[name]?.checksOfServices[serviceID]?.compactMap { check($0.wrappedValue, on: name, tags) } ?? []
+        guard let member = hosts[name]?.member, member.hasUnstoredChanges else { return stored }
+        // A drain or a deregistration that the tables lack has no row to amend.
+        let ids = [HealthCheck.maintenanceID(of: serviceID), HealthCheck.deregistrationID(of: serviceID)].filter { id in
+            hosts[name]?.checks[id] == nil
+                && (member.unstored[id] != nil || member.failures.contains(CheckEvidence.tag(ofCheck: id, status: "critical")))
+        }
+        guard !ids.isEmpty else { return stored }
+        let service = instance(Place(node: name, id: serviceID))?.name ?? ""
+        return stored
+            + ids.map { id in
+                HealthCheck(
+                    node: name, id: id, serviceID: serviceID, serviceName: service, serviceTags: tags, name: "Pending Change",
+                    status: "critical", output: HealthCheck.unstoredOutput)
+            }
     }
 
     private func check(_ id: String, on name: String, _ tags: [String]) -> HealthCheck? {
@@ -53,9 +77,10 @@ extension CatalogueState {
         ).with(check.details, check.indexes)
         if let result = hosts[name]?.member?.unstored[id] { (found.status, found.output) = (result.status, result.output) }
         if let failures = hosts[name]?.member?.failures, !failures.isEmpty,
-            let status = ["critical", "warning"].first(where: { failures.contains(CheckEvidence.tag(ofCheck: id, status: $0)) })
+            let status = ["critical", "warning"].first(where: { failures.contains(CheckEvidence.tag(ofCheck: id, status: $0)) }),
+            status != found.status, found.status != "critical"
         {
-            (found.status, found.output) = (status, "The agent could not store this result")
+            (found.status, found.output) = (status, HealthCheck.unstoredOutput)
         }
         // An agent stores the reason for maintenance as the output, which older releases show. Consul reports it as notes.
         if found.details == nil, hosts[name]?.member != nil, found.health == .maintenance {

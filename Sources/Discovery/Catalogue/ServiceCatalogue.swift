@@ -188,7 +188,10 @@ public final class ServiceCatalogue: Sendable {
     }
 
     private static func checks(on node: String, _ state: CatalogueState) -> [HealthCheck] {
-        let services = state.hosts[node]?.checksOfServices.sortedKeys ?? []
+        var services = state.hosts[node]?.checksOfServices.sortedKeys ?? []
+        if let host = state.hosts[node], host.member?.hasUnstoredChanges == true {
+            services = BytewiseSet(services + host.services.sortedKeys + [""]).sorted()
+        }
         let checks = services.flatMap { state.checks(on: node, of: $0) } + [state.presence(of: node)].compactMap { $0 }
         return checks.sorted { $0.id < $1.id }
     }

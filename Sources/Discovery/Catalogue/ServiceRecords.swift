@@ -146,6 +146,8 @@ public struct ServiceNode: Hashable, Sendable {
         /// See `ServiceHost.failures`.
         var failures: Set<UInt32> = []
 
+        var hasUnstoredChanges: Bool { !failures.isEmpty || !unstored.isEmpty }
+
         /// The output of its `serfHealth` check.
         var presenceText: String {
             switch standing {

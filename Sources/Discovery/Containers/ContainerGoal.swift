@@ -27,7 +27,6 @@ struct ContainerGoal: Sendable {
         let hasMoved = definition.map { $0.container != stored.container || $0.address != stored.address || $0.port != stored.port } == true
         let result = hasMoved ? CheckResult(.critical, "The container has restarted or moved") : result
         registry.checks[check]?.found = result
-        registry.checks[check]?.readAt = registry.backend.now
         registry.given.note(result, of: check)
         guard result.status != old.result.status else { return }
         registry.backend.start { [backend = registry.backend] in

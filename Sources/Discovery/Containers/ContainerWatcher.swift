@@ -15,6 +15,8 @@ package actor ContainerWatcher {
         static let retryPause = Duration.seconds(1)
         /// Podman may send an event before it has stored the new state, so each event causes a second read after at least this time.
         static let secondReadDelay = Duration.milliseconds(250)
+        /// After an event has announced the end of a container, a read has this long to tell how it ended.
+        static let endDelay = Duration.seconds(1)
     }
 
     private struct Findings {
@@ -38,6 +40,8 @@ package actor ContainerWatcher {
     private var ignored: Set<String> = []
     /// The containers whose end was announced, and that have not been read since.
     private var ended: Set<String> = []
+    /// The containers whose read in progress began before their end, and may therefore find them running.
+    private var overtaken: Set<String> = []
     private var listingDue = Signal()
     private var tasks: [Task<Void, Never>] = []
     private var isStopped = false
@@ -167,11 +171,22 @@ package actor ContainerWatcher {
         findings.withLock { $0.status.events += 1 }
         guard !ignored.contains(event.id) else { return }
         await reconciler.note(event)
-        if event.isEnd, await reconciler.knows(event.id) { ended.insert(event.id) }
+        if event.isEnd, await reconciler.knows(event.id) {
+            if reading.contains(event.id) { overtaken.insert(event.id) }
+            if ended.insert(event.id).inserted {
+                backend.start { [backend] in if await backend.sleep(for: Limits.endDelay) { await self.failIfUnread(event.id) } }
+            }
+        }
         startReads(adding: [event.id], areUrgent: true)
         if rereading.count < Limits.containers, rereading.updateValue(true, forKey: event.id) == nil {
             backend.start { await self.reread(event.id) }
         }
+    }
+
+    private func failIfUnread(_ id: String) async {
+        var last = await reconciler.lastState(of: id)
+        last?.state = .crashed("The container has ended")
+        if ended.remove(id) != nil, !isStopped { await reconciler.update(id, to: last) }
     }
 
     // MARK: Reading containers
@@ -195,22 +210,24 @@ package actor ContainerWatcher {
     }
 
     private func read(_ id: String, from engine: any ContainerEngine) async {
-        let hasEnded = ended.remove(id) != nil
+        defer {
+            reading.remove(id)
+            overtaken.remove(id)
+            startReads()
+        }
         do throws(ContainerError) {
             let container = try await engine.inspect(id)
             let isIgnored = container?.labels.asksForRegistration(await reconciler.settings) == false
+            guard !overtaken.contains(id) else { return }
+            ended.remove(id)
             await reconciler.update(id, to: isIgnored ? nil : container)
             // The reconciler forgets a container at the first update after its last service is gone.
             if isIgnored, ignored.count < Limits.containers, await !reconciler.knows(id) { ignored.insert(id) }
             findings.withLock { $0.readProblems[id] = nil }
         } catch {
-            var last = await reconciler.lastState(of: id)
-            last?.state = .crashed("The container has ended")
-            if hasEnded { await reconciler.update(id, to: last) }
+            let last = await reconciler.lastState(of: id)
             let problem = "cannot inspect the container \(last?.name ?? id): \(error). It keeps its last state: see the engine's log"
             recordFailure { if $0.readProblems.count < Limits.containers { $0.readProblems[id] = problem } }
         }
-        reading.remove(id)
-        startReads()
     }
 }

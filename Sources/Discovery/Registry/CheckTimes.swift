@@ -10,6 +10,8 @@ struct CheckTimes: Equatable, Sendable {
     private static let freshIntervals = 2
     /// A graceful stop for less than this is a restart.
     private static let restartTime = Duration.seconds(15)
+    /// The part of a restart in which the results of the first checks are stored and reported.
+    private static let reportingTime = Duration.seconds(2)
     /// The longest time that an application gets to repeat a TTL update that it could not deliver during a restart.
     private static let graceLimit = Duration.seconds(10)
     private static let fileBytes = 16 << 20
@@ -20,7 +22,7 @@ struct CheckTimes: Equatable, Sendable {
     var runningAt: Int64
     /// The process stopped at that time, so nothing happened afterwards.
     var hasStopped = false
-    /// When each TTL check expires.
+    /// When the last result of each check becomes stale. Only a new result moves that time, however often the agent restarts.
     var expiries: [String: Int64] = [:]
 
     /// Returns nil if there is no file, as after an earlier release. An unreadable one makes all results stale.
@@ -39,23 +41,35 @@ struct CheckTimes: Equatable, Sendable {
             .json()
     }
 
-    /// For how long a TTL check must not expire, because its updates could not be delivered during a restart; nil if it may.
-    func grace(of check: CheckDefinition, wall: Int64) -> Duration? {
-        guard case .heartbeat(let timeout) = check.probe, hasStopped, expiries[check.id] ?? 0 > runningAt,
-            (.zero..<Self.restartTime).contains(.milliseconds(wall - runningAt))
-        else { return nil }
-        return min(timeout, Self.graceLimit)
+    /// For how long a result is fresh.
+    static func lifetime(of check: CheckDefinition) -> Duration {
+        if case .heartbeat(let timeout) = check.probe { timeout } else { check.interval * freshIntervals + period }
     }
 
-    /// For how much longer the stored result of a check is fresh; zero if it is stale.
-    func remainingTime(of check: CheckDefinition, wall: Int64) -> Duration {
-        let (age, slack) = (Duration.milliseconds(wall - runningAt), hasStopped ? .zero : Self.period)
-        // The clock was set back, so the age is unknown.
-        guard age > .zero - Self.period else { return .zero }
-        guard case .heartbeat(let timeout) = check.probe else {
-            return max(.zero, check.interval * Self.freshIntervals + Self.period - age)
+    /// For how long a TTL check must not expire, because an update may have been lost in the restart; nil if it may.
+    func grace(of check: CheckDefinition, wall: Int64) -> Duration? {
+        guard case .heartbeat(let timeout) = check.probe else { return nil }
+        guard hasStopped else {
+            // A process that was killed may have had an update after it wrote the file.
+            let rest = min(timeout, remainingTime(of: check, wall: wall) + Self.period)
+            return rest > .zero ? rest : nil
         }
-        let rest = expiries[check.id].map { Duration.milliseconds($0 - wall) } ?? timeout - age
-        return max(.zero, min(timeout, rest + slack))
+        let isRestart = (.zero..<Self.restartTime).contains(.milliseconds(wall - runningAt))
+        return isRestart && expiries[check.id] ?? 0 > runningAt ? min(timeout, Self.graceLimit) : nil
+    }
+
+    /// For how much longer the stored result of a check is fresh; zero or less if it is stale.
+    func remainingTime(of check: CheckDefinition, wall: Int64) -> Duration {
+        let (age, lifetime) = (Duration.milliseconds(wall - runningAt), Self.lifetime(of: check))
+        // The clock was set back, so the age is unknown.
+        guard age > .zero - Self.period else { return .zero - Self.period }
+        let rest = expiries[check.id].map { Duration.milliseconds($0 - wall) } ?? lifetime - age
+        return max(.zero - Self.period, min(lifetime, rest))
+    }
+
+    /// For how much longer the peers serve this host's instances without its evidence.
+    func timeToVerify(wall: Int64) -> Duration {
+        let age = Duration.milliseconds(wall - runningAt)
+        return age < .zero ? .zero : max(.zero, Self.restartTime - Self.reportingTime - age)
     }
 }

@@ -13,19 +13,19 @@ struct RegisteredCheck {
     var found: CheckResult?
     var writtenAt = Instant.zero
     var streak = CheckStreak()
-    /// When the check was last registered or received a TTL update.
+    /// When a TTL check was last registered or updated, or a probe last confirmed its status.
     var heardAt: Instant
-    /// When the container that it mirrors was last read.
-    var readAt: Instant
     /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
     /// The TTL does not expire before this time. See `CheckTimes.grace`.
     var graceEnd: Instant?
+    /// It is critical only because it had no result soon after the start, so its first result counts without thresholds.
+    var isProvisional = false
     /// An earlier process has registered it.
     var isRestored = false
 
     init(_ definition: CheckDefinition, _ kind: ServiceJournal.Kind, now: Instant) {
-        (heardAt, readAt) = (now, now)
+        heardAt = now
         self.definition = definition
         self.kind = kind
     }

@@ -11,7 +11,8 @@ extension ServiceRegistry {
         if let old = checks[check.id] {
             checkIDs[old.definition.serviceID]?.remove(check.id)
             (new.written, new.found, new.writtenAt, new.streak) = (old.written, old.found, old.writtenAt, old.streak)
-            new.isRestored = old.isRestored
+            (new.isRestored, new.isProvisional) = (old.isRestored, old.isProvisional)
+            if case .heartbeat = check.probe {} else { new.heardAt = old.heardAt }
             if old.definition == check, old.definition.document.json() == check.document.json() {
                 new.task = old.task
             } else {
@@ -21,7 +22,7 @@ extension ServiceRegistry {
             new.written = CheckResult(check.status, "")
         }
         // Registering again shows that the check is still wanted, so its timers restart.
-        new.note(new.result.status, at: new.heardAt)
+        new.note(new.result.status, at: backend.now)
         // Without the file, the next process would take a TTL as renewed.
         if checks.isEmpty, timekeeper != nil, !isEnding { backend.start { await self.saveTimes(hasStopped: false) } }
         checks[check.id] = new
@@ -62,16 +63,17 @@ extension ServiceRegistry {
     /// The ID of the TTL check that mirrors the state of a service's container.
     static func containerCheck(of service: String) -> String { "container:\(service)" }
 
+    func mirrorsContainer(_ check: CheckDefinition) -> Bool {
+        services[check.serviceID]?.container != nil && check.id == Self.containerCheck(of: check.serviceID)
+    }
+
     /// Marks a TTL check as critical if it has expired.
     ///
     /// - Returns: the time until the next test.
     private func silence(of id: String, _ timeout: Duration) async -> Duration {
-        if let service = checks[id]?.definition.serviceID, services[service]?.container != nil, id == Self.containerCheck(of: service) {
-            // A container that cannot be read keeps its state, so its TTL otherwise only limits how long that outlives the agent.
+        if let check = checks[id]?.definition, mirrorsContainer(check) {
+            // A container that cannot be read keeps its state, so its TTL only limits how long that outlives the agent.
             checks[id]?.heardAt = backend.now
-            if await isDispensable(service, check: id, after: timeout) {
-                try? await take(CheckResult(.critical, "The container cannot be read, and has no check of its own"), of: id)
-            }
             return CheckTimes.period
         }
         let heardAt = checks[id]?.heardAt
@@ -82,27 +84,22 @@ extension ServiceRegistry {
         return checks[id]?.heardAt == heardAt ? timeout : .zero
     }
 
-    /// Whether nothing has shown for this long that a container runs, and another host has a healthy instance of its service.
-    private func isDispensable(_ service: String, check id: String, after timeout: Duration) async -> Bool {
-        var isUnwatched: Bool {
-            checkIDs[service]?.count == 1 && checks[id].map { $0.result.status < .critical && backend.now - $0.readAt >= timeout } == true
-        }
-        guard isUnwatched, let name = services[service]?.name else { return false }
-        let query = "SELECT 1 FROM __patina_services WHERE name = ? AND healthy AND node != ? LIMIT 1"
-        return (try? await select(query, [.text(name), .text(rows.host)]))?.isEmpty == false && isUnwatched
-    }
-
     func found(_ result: CheckResult, of id: String) async {
         guard let check = checks[id] else { return }
         let (isFirst, isCritical) = (backlog.unverified.contains(id) && check.found == nil, check.result.status >= .critical)
         var settled = checks[id]?.streak.count(result, of: check.definition)
-        if result.status >= .critical {
+        checks[id]?.isProvisional = false
+        if check.isProvisional {
+            settled = result
+        } else if result.status >= .critical {
             // The thresholds for failures protect a healthy status, unless it is stale.
             if isFirst || isCritical { settled = result }
         } else if isFirst, settled == nil {
             // One success confirms a stored status that is not critical, but does not replace `SuccessBeforePassing`.
             settled = isCritical ? check.result : result
         }
+        // A restart forgets the streak, so a result that has not reached its threshold must not keep the status fresh.
+        if (settled ?? check.result).status == result.status { checks[id]?.heardAt = backend.now }
         if let settled { try? await take(settled, of: id) }
     }
 

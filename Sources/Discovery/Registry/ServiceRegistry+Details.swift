@@ -23,7 +23,7 @@ extension ServiceRegistry {
         // One transaction is enough for all details that can go first.
         let goFirst = details.contains(where: \.isUrgent)
         try await write(details: details.filter { goFirst && $0.canGoFirst })
-        try await write(changes.map(\.statement) + changes.compactMap(\.rowStamp))
+        try await write(changes.map(\.statement) + changes.compactMap(\.rowStamp), for: changes)
         do throws(RegistryError) {
             try await write(details: details.filter { !goFirst || !$0.canGoFirst })
         } catch {

@@ -3,10 +3,25 @@ import PatinaProtocol
 
 /// What keeps the stored results of this host's checks from being current.
 struct CheckBacklog {
+    struct Withdrawal {
+        /// The ID of the check that stands for it.
+        let check: String
+        let watch: Task<Void, Never>
+        /// It is taking long, so the peers are told.
+        var isOverdue = false
+    }
+
     /// The checks whose result from before the start is stale, and that have no new one in the table or in `unstored`.
     var unverified: Set<String> = []
     /// The checks whose latest result could not be stored, or is taking long, and whether that result is worse than the stored one.
     var unstored: [String: Bool] = [:]
+    /// Until then, the peers wait for the unverified checks without taking any instance out.
+    var verifyingEnd = Instant.zero
+    /// The drains and deregistrations that are under way, by the number of the request.
+    var withdrawals: [UInt64: Withdrawal] = [:]
+    var withdrawalCount: UInt64 = 0
+    /// The latest stored changes for the worse that still hold, oldest first.
+    var setbacks: [(check: String, setback: CheckEvidence.Setback)] = []
     /// The sync from a Consul agent cannot store its rows.
     var hasUnstoredCopies = false
     /// The last version that the registry has written.
@@ -16,7 +31,9 @@ struct CheckBacklog {
     var leaves = false
 
     var state: CheckEvidence.State {
-        !unverified.isEmpty ? .verifying : hasUnstoredCopies || unstored.values.contains(true) ? .unpublished : .current
+        guard unverified.isEmpty else { return .verifying }
+        return hasUnstoredCopies || unstored.values.contains(true) || withdrawals.values.contains(where: \.isOverdue)
+            ? .unpublished : .current
     }
 }
 
@@ -25,29 +42,39 @@ extension ServiceRegistry {
     /// Takes over the results from before the start that are still fresh. The other checks must run again before the host is trusted.
     func judgeStoredResults(_ times: CheckTimes?) {
         let (now, wall) = (backend.now, backend.wall)
+        backlog.verifyingEnd = now + (times?.timeToVerify(wall: wall) ?? .zero)
         for id in checks.keys.sorted() {
             guard let check = checks[id]?.definition else { continue }
-            let rest = times?.remainingTime(of: check, wall: wall)
-            if case .heartbeat(let timeout) = check.probe {
-                // Without the file, a whole TTL keeps an upgrade from failing the check.
-                checks[id]?.heardAt = now - timeout + (rest ?? timeout)
-                checks[id]?.graceEnd = times?.grace(of: check, wall: wall).map { now + $0 }
-                guard rest == .zero, checks[id]?.graceEnd == nil else { continue }
-                checks[id]?.found = Self.expiredResult
-            } else if rest ?? .zero > .zero {
-                continue
-            }
+            let lifetime = CheckTimes.lifetime(of: check)
+            let isHeartbeat = if case .heartbeat = check.probe { true } else { false }
+            // Without the file, a whole TTL keeps an upgrade from failing the check.
+            let rest = times?.remainingTime(of: check, wall: wall) ?? (isHeartbeat ? lifetime : .zero)
+            checks[id]?.heardAt = now - lifetime + rest
+            checks[id]?.graceEnd = times?.grace(of: check, wall: wall).map { now + $0 }
+            // A container with a check of its own follows that check until it can be read.
+            let isCovered = mirrorsContainer(check) && checkIDs[check.serviceID]?.count != 1
+            guard rest <= .zero, checks[id]?.graceEnd == nil, !isCovered else { continue }
+            if isHeartbeat { checks[id]?.found = Self.expiredResult }
             backlog.unverified.insert(id)
         }
         reportEvidence()
     }
 
-    /// Fails the checks that have not produced a result in time, such as those whose packets are dropped.
+    /// Fails the checks that have not produced a result in time, such as those whose packets are dropped. They would otherwise keep all
+    /// instances of this host out.
     func failUnverifiedChecks() async {
         guard !backlog.unverified.isEmpty, await backend.sleep(for: CheckSchedule.beginning(among: checks.count) + Limits.verifyingTime)
         else { return }
         for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && !isEnding {
-            try? await take(checks[id]?.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
+            if let result = checks[id]?.found { try? await take(result, of: id) }
+        }
+        if !backlog.unverified.isEmpty, backend.now < backlog.verifyingEnd {
+            guard await backend.sleep(for: backlog.verifyingEnd - backend.now) else { return }
+        }
+        for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && !isEnding {
+            guard let check = checks[id] else { continue }
+            checks[id]?.isProvisional = check.found == nil && check.result.status < .critical
+            try? await take(check.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
         }
     }
 
@@ -70,8 +97,38 @@ extension ServiceRegistry {
         backend.start { await self.retryUnstored() }
     }
 
+    /// Call before a drain or a deregistration waits for anything. If that takes long, its instances drop out before it is stored.
+    ///
+    /// - Returns: the argument for `endWithdrawal`.
+    func beginWithdrawal(_ check: String) async -> UInt64 {
+        await restore()
+        backlog.withdrawalCount += 1
+        let number = backlog.withdrawalCount
+        let watch = backend.start { [self] in if await backend.sleep(for: Limits.storingTime) { await noteOverdue(number) } }
+        backlog.withdrawals[number] = .init(check: check, watch: watch)
+        return number
+    }
+
+    private func noteOverdue(_ withdrawal: UInt64) {
+        backlog.withdrawals[withdrawal]?.isOverdue = true
+        reportEvidence()
+    }
+
+    func endWithdrawal(_ number: UInt64) {
+        guard let withdrawal = backlog.withdrawals.removeValue(forKey: number) else { return }
+        withdrawal.watch.cancel()
+        if withdrawal.isOverdue { reportEvidence() }
+    }
+
     /// The registry has written this version, which it announces to its peers.
-    func noteWritten(_ version: UInt64) {
+    func noteWritten(_ changes: [ServiceRowChange], as version: UInt64) {
+        for change in changes where change.place.node == rows.host {
+            guard let (check, status) = change.verdict else { continue }
+            backlog.setbacks.removeAll { $0.check == check }
+            guard status != .passing else { continue }
+            if backlog.setbacks.count == CheckEvidence.failureLimit { backlog.setbacks.removeFirst() }
+            backlog.setbacks.append((check, .init(tag: CheckEvidence.tag(ofCheck: check, status: status.rawValue), version: version)))
+        }
         backlog.version = max(backlog.version, version)
         if backlog.reported != nil { reportEvidenceSoon() }
     }
@@ -107,12 +164,16 @@ extension ServiceRegistry {
 
     private func reportEvidence() {
         var own = OwnChecks(CheckEvidence(backlog.state, version: backlog.version))
-        own.evidence.leaves = backlog.leaves
+        (own.evidence.leaves, own.evidence.setbacks) = (backlog.leaves, backlog.setbacks.map(\.setback))
         // unordered: a dictionary.
         for id in backlog.unstored.keys {
             own.unstored[id] = checks[id].map { OwnChecks.Result(status: $0.result.status.rawValue, output: $0.result.output) }
         }
-        let failures = own.unstored.filter { backlog.unstored[$0.key] == true }.map { CheckEvidence.tag(ofCheck: $0, status: $1.status) }
+        // unordered: a dictionary.
+        for withdrawal in backlog.withdrawals.values where withdrawal.isOverdue {
+            own.unstored[withdrawal.check] = OwnChecks.Result(status: ServiceHealth.critical.rawValue, output: HealthCheck.unstoredOutput)
+        }
+        let failures = own.unstored.filter { backlog.unstored[$0.key] != false }.map { CheckEvidence.tag(ofCheck: $0, status: $1.status) }
         if !backlog.hasUnstoredCopies, failures.count <= CheckEvidence.failureLimit { own.evidence.failures = failures.sorted() }
         guard own != backlog.reported else { return }
         backlog.reported = own
@@ -134,9 +195,7 @@ extension ServiceRegistry {
         var times = CheckTimes(runningAt: wall, hasStopped: hasStopped)
         // unordered: a dictionary.
         for (id, check) in checks {
-            if case .heartbeat(let timeout) = check.definition.probe {
-                times.expiries[id] = wall + (check.heardAt + timeout - now).milliseconds
-            }
+            times.expiries[id] = wall + (check.heardAt + CheckTimes.lifetime(of: check.definition) - now).milliseconds
         }
         await backend.runBlocking { [times, timesFile] in try? timesFile.replace(with: times.bytes, isDurable: false) }
     }

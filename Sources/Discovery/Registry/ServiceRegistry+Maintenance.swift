@@ -8,6 +8,8 @@ import PatinaJSON
 extension ServiceRegistry {
     /// Turns maintenance mode on or off for a service, or for the whole host if `id` is nil.
     public func setMaintenance(of id: String?, _ isOn: Bool, reason: String) async throws(RegistryError) {
+        let request = isOn && id != "" ? await beginWithdrawal(Self.maintenance(of: id)) : nil
+        defer { if let request { endWithdrawal(request) } }
         await open()
         await enter(id ?? "")
         defer { leave(id ?? "") }
@@ -44,14 +46,36 @@ extension ServiceRegistry {
         }
     }
 
-    /// Ends the modes that a namesake has turned on, as it does before it retires.
+    /// Ends the modes that another agent has turned on under this host's name, as a predecessor does before it retires. A row of this node
+    /// stays even if the journal lacks it, as after an older release or a rollback of the disk. Call after `checkHostNames`.
     func endForeignMaintenance() async {
-        for id in [""] + services.keys.sorted() where knowsAll {
-            await enter(id)
-            defer { leave(id) }
-            let check = Self.maintenance(of: id.isEmpty ? nil : id)
-            let row = try? await select("SELECT 1 FROM consul_checks WHERE node = ? AND id = ?", [.text(rows.host), .text(check)])
-            if maintenanceReasons[id] == nil, row?.isEmpty == false { try? await write([rows.deletion(ofCheck: check)]) }
+        guard !isEnding, knowsAll, !hasLiveNamesake, backend.availability.current.mayRepairCatalog else { return }
+        let drains = """
+            SELECT service_id, id, updated_at FROM consul_checks
+            WHERE node = ?1 AND source = 'patina' AND (id = ?2 OR id GLOB ?3) ORDER BY id
+            """
+        let own = """
+            SELECT 1 FROM crsql_changes
+            WHERE "table" = 'consul_checks' AND site_id = crsql_site_id() AND cid = 'updated_at' AND val = ? AND instr(pk, CAST(? AS BLOB))
+            """
+        let values: [Value] = [.text(rows.host), .text(Self.maintenance(of: nil)), .text(Self.maintenance(of: "*"))]
+        var foreign: [(service: String, check: String)] = []
+        for row in (try? await select(drains, values)) ?? [] {
+            let (service, check, time) = (row[0].name, row[1].name, row[2].number)
+            guard isMaintenance(check, of: service), maintenanceReasons[service] == nil, !ownDrainTimes.contains(time),
+                let cells = try? await select(own, [row[2], row[1]])
+            else { continue }
+            if cells.isEmpty { foreign.append((service, check)) } else { ownDrainTimes.insert(time) }
+        }
+        guard !foreign.isEmpty else { return }
+        // The other agent's instances must not be served when its drain ends.
+        await reconcileRows()
+        await markUnregistered(isDue: true)
+        for (service, check) in foreign {
+            await enter(service)
+            defer { leave(service) }
+            guard maintenanceReasons[service] == nil, (try? await write([rows.deletion(ofCheck: check)])) != nil else { continue }
+            backend.log(.notice, "ended a maintenance mode that another agent with this host name had turned on", ["check": check])
         }
     }
 
@@ -62,7 +86,7 @@ extension ServiceRegistry {
         if row?.isEmpty == true { await reconcileRows(keepingStrays: true) }
     }
 
-    static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? "_node_maintenance" }
+    static func maintenance(of id: String?) -> String { id.map { "_service_maintenance:\($0)" } ?? HealthCheck.maintenanceID(of: "") }
 
     func isMaintenance(_ check: String, of service: String) -> Bool {
         check == Self.maintenance(of: nil) || (check == Self.maintenance(of: service) && services[service] != nil)

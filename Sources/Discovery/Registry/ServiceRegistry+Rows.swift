@@ -29,13 +29,9 @@ extension ServiceRegistry {
         while await backend.sleep(for: max(pause, Limits.pausePerRow * (services.count + checks.count))) {
             let hadNamesake = hasLiveNamesake
             await checkHostNames()
-            if hadNamesake, !hasLiveNamesake {
-                await endForeignMaintenance()
-                await runRound()
-            } else {
-                await reconcileRows(keepingStrays: true)
-            }
+            if hadNamesake, !hasLiveNamesake { await runRound() } else { await reconcileRows(keepingStrays: true) }
             await settleLateRows()
+            await endForeignMaintenance()
             if journal.needsRepair { await tidy() }
         }
     }

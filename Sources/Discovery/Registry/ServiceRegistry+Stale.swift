@@ -21,6 +21,7 @@ extension ServiceRegistry {
         await reconcileRows()
         await confirmMaintenance()
         await markUnregistered(isDue: true)
+        await endForeignMaintenance()
         await claimAgentNames()
         await feed?.reload()
     }

@@ -26,7 +26,7 @@ public actor ServiceRegistry {
         static let (rowsPause, pausePerRow) = (Duration.seconds(5), Duration.milliseconds(3))
         /// The pause while a live member has this host's name. Its rows are repaired as soon as it has gone.
         static let namesakePause = Duration.seconds(1)
-        /// How long a check with a stale result may take to produce a new one after the start.
+        /// The least time that a check with a stale result gets to produce a new one after the start.
         static let verifyingTime: Duration = .seconds(1)
         /// A result that takes longer to write counts as not stored, because another program may hold the database's lock.
         static let storingTime: Duration = .seconds(2)
@@ -130,6 +130,8 @@ public actor ServiceRegistry {
     var maintenanceReasons: [String: String] = [:]
     /// The keys of `maintenanceReasons` whose mode this process has turned on or confirmed.
     var drainedIDs: Set<String> = []
+    /// The `updated_at` of the maintenance rows that this node has written without a copy in the journal.
+    var ownDrainTimes: Set<Int64> = []
     /// In milliseconds since 1970. Rows with an earlier time were written by another process.
     let startedAt: Int64
 
@@ -206,6 +208,8 @@ public actor ServiceRegistry {
     }
 
     public func deregister(_ id: String) async throws(RegistryError) {
+        let request = await beginWithdrawal(HealthCheck.deregistrationID(of: id))
+        defer { endWithdrawal(request) }
         await open()
         await enter(id)
         defer { leave(id) }
@@ -405,7 +409,8 @@ public actor ServiceRegistry {
 
     // MARK: Tables
 
-    func write(_ statements: [Statement]) async throws(RegistryError) {
+    /// - Parameter changes: the changes that the statements make, if they are known.
+    func write(_ statements: [Statement], for changes: [ServiceRowChange] = []) async throws(RegistryError) {
         do throws(StoreError) {
             var version: UInt64?
             do throws(StoreError) { version = try await backend.transact(statements) } catch {
@@ -414,7 +419,7 @@ public actor ServiceRegistry {
                 _ = try await ServiceTables.provide(backend)
                 version = try await backend.transact(statements)
             }
-            if let version { noteWritten(version) }
+            if let version { noteWritten(changes, as: version) }
         } catch {
             throw RegistryError("\(error)", .failed)
         }

@@ -14,17 +14,23 @@ struct ServiceRowChange: Sendable {
     var mark = JSONValue.null
     /// The time by which the row and its details beat concurrent writes (`RowStamp`). Nil for the rows of agents, which have one writer.
     var stamp: UInt64?
+    /// The status that the change gives a check, for `CheckEvidence`. A deleted check counts as passing.
+    var verdict: (check: String, status: ServiceHealth)?
 
     var detailsKey: RecordDetails.Key {
         RecordDetails.Key(node: place.node, kind: table == .services ? .service : table == .checks ? .check : .node, id: place.id)
     }
 
     func with(_ details: DetailFields?, mark: JSONValue? = nil) -> ServiceRowChange {
-        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark ?? self.mark, stamp: stamp)
+        var change = self
+        (change.details, change.mark) = (details, mark ?? self.mark)
+        return change
     }
 
     func stamped(_ stamp: UInt64?) -> ServiceRowChange {
-        ServiceRowChange(statement: statement, table: table, place: place, details: details, mark: mark, stamp: stamp)
+        var change = self
+        change.stamp = stamp
+        return change
     }
 
     var rowStamp: Statement? { stampStatement(table.rawValue, ["node", "id"], [.text(place.node), .text(place.id)]) }
@@ -69,8 +75,10 @@ struct ServiceRows: Sendable {
                 .text(node ?? host), .text(service.id), .text(service.name), .text(tags), .text(meta), .integer(service.port),
                 .text(service.address), .integer(now),
             ]))
-        return ServiceRowChange(statement: statement, table: .services, place: .init(node: node ?? host, id: service.id))
-            .with(service.details.isEmpty ? nil : service.details, mark: .integer(now))
+        return ServiceRowChange(
+            statement: statement, table: .services, place: .init(node: node ?? host, id: service.id),
+            details: service.details.isEmpty ? nil : service.details, mark: .integer(now),
+            verdict: (HealthCheck.deregistrationID(of: service.id), .passing))
     }
 
     /// - Parameter service: the name of the check's service; empty for a check of the host.
@@ -106,7 +114,9 @@ struct ServiceRows: Sendable {
                 .text(node ?? host), .text(id), .text(service.id), .text(service.name), .text(name),
                 .text(result.status.rawValue), .text(result.output), .integer(now),
             ]))
-        return ServiceRowChange(statement: statement, table: .checks, place: .init(node: node ?? host, id: id), mark: .integer(now))
+        return ServiceRowChange(
+            statement: statement, table: .checks, place: .init(node: node ?? host, id: id), mark: .integer(now),
+            verdict: keepsResult ? nil : (id, result.status))
     }
 
     /// Upserts an external host, which runs no agent.
@@ -127,6 +137,6 @@ struct ServiceRows: Sendable {
         let sql = "DELETE FROM \(table.rawValue) WHERE node = ? AND id = ? AND source = 'patina'"
         return ServiceRowChange(
             statement: Statement(sql, .positional([.text(host), .text(id)])), table: table, place: .init(node: host, id: id),
-            details: DetailFields())
+            details: DetailFields(), verdict: table == .checks ? (id, .passing) : (HealthCheck.deregistrationID(of: id), .critical))
     }
 }

@@ -49,7 +49,7 @@ package struct ServiceHost: Hashable, Sendable {
     package var standing: HostStanding
     /// See `OwnChecks.unstored`. Empty for other members.
     package var unstored: [String: OwnChecks.Result] = [:]
-    /// The `CheckEvidence.failures` that this node's tables lack.
+    /// The tags of its failures and setbacks (`CheckEvidence`) that this node's tables lack.
     package var failures: Set<UInt32> = []
 }
 

@@ -10,6 +10,10 @@ struct StandingTracker {
     static let patience = Duration.seconds(10)
     /// The longest wait for the versions of a member that returns. They may have been skipped, or may never be accepted.
     static let gapTime = Duration.seconds(8)
+    /// A setback is applied from memory once its version has been missing for this long. The version usually follows at once.
+    static let mergeTime = Duration.seconds(1)
+    /// The most setbacks that are kept for one member.
+    private static let setbackLimit = 1_024
     /// How long a member that was in doubt stays so after its return, while its evidence is missing.
     static let returnTime = Duration.seconds(15)
 
@@ -21,6 +25,8 @@ struct StandingTracker {
         var hasArrived = true
         /// See `Node.stopTime`.
         var stoppedAt: Instant?
+        /// Whether this node has merged a version of the member.
+        var isMerged: @Sendable (UInt64) -> Bool = { _ in true }
     }
 
     /// The state of this node, as far as the standings depend on it.
@@ -48,13 +54,17 @@ struct StandingTracker {
         var wait: Wait?
         /// Since when it has had failed checks that it does not name, or that only the previous run knew.
         var hidesFailuresSince: Instant?
+        /// The failures that it has named because it could not store them.
+        var unstored: Set<UInt32> = []
+        /// The setbacks that it has stored and this node has not merged, by tag.
+        var unmerged: [UInt32: (version: UInt64, since: Instant)] = [:]
         var isEphemeral = false
         /// The protocol has forgotten it, but it may only be cut off.
         var isForgotten = false
         /// Only the previous run knew it.
         var isUnheard = false
 
-        var hasFailures: Bool { hidesFailuresSince != nil || !host.failures.isEmpty }
+        var hasFailures: Bool { hidesFailuresSince != nil || !unstored.isEmpty }
     }
 
     private let own: ActorID
@@ -176,11 +186,13 @@ struct StandingTracker {
             entry.host.standing = ownChecks.map { $0.evidence.state != .verifying } == true ? .trusted : .unknown
             entry.host.unstored = ownChecks?.unstored ?? [:]
         } else {
-            weigh(evidence(entry.host.record), of: &entry, now: now)
+            let evidence = evidence(entry.host.record)
+            weigh(evidence, of: &entry, now: now)
+            trackSetbacks(evidence, of: &entry, now: now)
             entry.host.standing = standing(of: entry, now: now)
         }
         let isStopped = entry.host.state == .left && entry.wait.map { now < $0.until } == true
-        let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hasFailures
+        let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hasFailures || !entry.unmerged.isEmpty
         if isStopped || entry.host.state.isPresent && isUnsettled { waiting.insert(actor) } else { waiting.remove(actor) }
         entries[actor] = entry
         if entry.host != old { changes[actor] = entry.host }
@@ -194,14 +206,29 @@ struct StandingTracker {
         guard checks.state != .verifying else { return facts.isWatching ? beginWait(of: &entry, now: now) : () }
         // A failure is withdrawn only when its row has arrived, and not by a report that names none.
         let isUnnamed = !checks.isCurrent && checks.failures.isEmpty
-        if evidence.hasArrived, !isUnnamed { (entry.host.failures, entry.hidesFailuresSince) = ([], nil) }
-        entry.host.failures.formUnion(checks.failures)
+        if evidence.hasArrived, !isUnnamed { (entry.unstored, entry.hidesFailuresSince) = ([], nil) }
+        entry.unstored.formUnion(checks.failures)
         if isUnnamed { entry.hidesFailuresSince = entry.hidesFailuresSince ?? now }
         guard let wait = entry.wait else { return }
         // The rows of a member that has not dropped out are no older than those of any other.
         let deadline = wait.standing == .trusted && now < wait.until ? now : wait.gapDeadline ?? now + Self.gapTime
         entry.wait?.gapDeadline = deadline
         if evidence.hasArrived || now >= deadline { entry.wait = nil }
+    }
+
+    /// A setback outlasts the report that named it, because later ones may displace it, and a new process does not know it.
+    private func trackSetbacks(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
+        let known = entry.unmerged
+        // Its version may never arrive, so the rows of the member's latest change end it too.
+        let isLevel = evidence.checks?.isCurrent == true && evidence.hasArrived
+        // unordered: a dictionary.
+        entry.unmerged = isLevel ? [:] : known.filter { !evidence.isMerged($0.value.version) }
+        for setback in evidence.checks?.setbacks ?? [] where entry.unmerged.count < Self.setbackLimit && !evidence.isMerged(setback.version)
+        {
+            entry.unmerged[setback.tag] = (setback.version, known[setback.tag]?.since ?? now)
+        }
+        // unordered: a set.
+        entry.host.failures = entry.unstored.union(entry.unmerged.filter { now - $0.value.since >= Self.mergeTime }.keys)
     }
 
     private func standing(of entry: Entry, now: Instant) -> HostStanding {

@@ -50,6 +50,7 @@ final class StandingController: Controller {
             evidence = new
             isReportDue = isReportDue || new != old
             old?.version = new.version
+            old?.setbacks = new.setbacks
             let isUrgent = new != old
             if isUrgent || isReportDue && context.now >= nextReport { report(in: context) }
             publish(in: context)
@@ -122,6 +123,7 @@ final class StandingController: Controller {
     private func evidence(of record: MemberRecord, _ context: any ControllerContext) -> StandingTracker.Evidence {
         let (node, actor, mutant) = (context.node, record.actor, context.settings.mutant)
         var evidence = StandingTracker.Evidence(stoppedAt: node.stopTime(of: record))
+        evidence.isMerged = { [ledger = node.ledger] in ledger.isComplete(actor, $0) }
         guard let attributes = node.member(actor)?.attributes, !attributes.isEmpty else { return evidence }
         guard attributes.features.contains(.checkEvidence), mutant != .evidenceIgnored else { return .init(checks: .current(version: 0)) }
         evidence.checks = node.health(of: actor)?.health.checks
@@ -160,7 +162,7 @@ final class StandingController: Controller {
             return Symptom(.behind, text, about: "checks of \(actor)", age: now - since)
         }
         let text =
-            "this host cannot store the results of its health checks: free disk space, or end the program that locks the database"
+            "this host cannot store the results of its health checks: free disk space, or end what blocks writes to the database"
         return Symptom.limited(late + silent, more: "more hosts whose checks are missing")
             + (evidence?.state == .unpublished ? [Symptom(.other, text, about: "unpublished checks")] : [])
     }

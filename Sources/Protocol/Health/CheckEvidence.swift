@@ -10,7 +10,15 @@ package struct CheckEvidence: Hashable, Sendable {
         case unpublished
     }
 
-    /// The most results that fit into a report.
+    /// A stored change that has made an instance worse. A host applies it from memory while it cannot merge the version.
+    package struct Setback: Hashable, Sendable {
+        package var tag: UInt32
+        package var version: UInt64
+
+        package init(tag: UInt32, version: UInt64) { (self.tag, self.version) = (tag, version) }
+    }
+
+    /// The most `failures`, and the most `setbacks`, that fit into a report.
     package static let failureLimit = 32
 
     package var state: State
@@ -20,6 +28,8 @@ package struct CheckEvidence: Hashable, Sendable {
     package var isChange = false
     /// The `tag` of each result that is `unpublished`, in ascending order. Empty if the agent cannot name them all.
     package var failures: [UInt32] = []
+    /// The latest ones that still hold, oldest first.
+    package var setbacks: [Setback] = []
     /// The agent's next stop is not a restart, so its instances drop out at once.
     package var leaves = false
     /// The agent has corrected the rows that it has found under its name.
@@ -44,6 +54,15 @@ package struct CheckEvidence: Hashable, Sendable {
             fields.writeVarint(incarnation)
             fields.write(UInt8((isChange ? 1 : 0) | (leaves ? 2 : 0) | (isSettled ? 4 : 0)))
             fields.writeList(failures.count > Self.failureLimit ? [] : failures) { $0.write($1) }
+            writeSetbacks(to: &fields)
+        }
+    }
+
+    func writeSetbacks(to writer: inout ByteWriter) {
+        guard !setbacks.isEmpty else { return }
+        writer.writeList(Array(setbacks.suffix(Self.failureLimit))) { list, setback in
+            list.write(setback.tag)
+            list.writeVarint(setback.version)
         }
     }
 
@@ -57,6 +76,10 @@ package struct CheckEvidence: Hashable, Sendable {
         let flags = try fields.readByte()
         (isChange, leaves, isSettled) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
         for _ in 0..<(try fields.readCount(limit: Self.failureLimit, of: "failed checks")) { failures.append(try fields.readUInt32()) }
+        guard !fields.isAtEnd else { return }
+        for _ in 0..<(try fields.readCount(limit: Self.failureLimit, of: "setbacks")) {
+            setbacks.append(Setback(tag: try fields.readUInt32(), version: try fields.readVarint()))
+        }
     }
 }
 

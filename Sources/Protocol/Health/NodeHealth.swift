@@ -95,6 +95,10 @@ extension NodeHealth {
             fields.writeVarint(freeBytes.map { min($0, .max - 1) + 1 } ?? 0)
             var list = ByteWriter()
             var count: UInt64 = 0
+            // Earlier releases reject a larger report, so the setbacks take their space from the problems.
+            var setbacks = ByteWriter()
+            checks?.writeSetbacks(to: &setbacks)
+            let limit = Self.byteLimit - setbacks.count
             for problem in problemsByRank.prefix(Self.problemLimit) {
                 let before = list.count
                 list.writeRecord { record in
@@ -102,7 +106,7 @@ extension NodeHealth {
                     record.writePlain(problem.text, limit: Self.textBytes)
                     record.writeVarint(problem.since)
                 }
-                if fields.count - start + 1 + list.count > Self.byteLimit { list.truncate(to: before) } else { count += 1 }
+                if fields.count - start + 1 + list.count > limit { list.truncate(to: before) } else { count += 1 }
             }
             fields.writeVarint(count)
             fields.write(contentsOf: list.bytes)

@@ -45,6 +45,7 @@ import Testing
         var health = plain
         var full = evidence
         (full.incarnation, full.isChange, full.leaves) = (9, hasSchema, !hasSchema)
+        if hasSchema { full.setbacks = [.init(tag: 7, version: 1), .init(tag: .max, version: .max)] }
         health.checks = full
         if evidence == .unpublished { health.checks?.failures = [1, .max] }
         #expect(try Self.decoded(health) == health && Self.decoded(plain) == plain)

@@ -27,8 +27,6 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
     }
 
     private static let (stopTime, slowStopTime) = (Duration.seconds(2), Duration.seconds(300))
-    /// After this time, a container without a probe may give way to other instances.
-    private static let validity = ContainerSettings().criticalAfter
     /// A response has reached the agent after this time.
     private static let responseTime = Duration.seconds(1)
 
@@ -118,8 +116,7 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
     /// During an outage, the agent must keep what it has read. It need not notice a change, except for the end of a container with a probe.
     private func judge() {
         for container in containers {
-            let isKept = container.readAt.map { container.hasProbe || clock.now - $0 < Self.validity - SimulatedInstance.checkTime }
-            let isKnown = !isDown || isKept == true || container.hasProbe && container.exitCode != nil
+            let isKnown = !isDown || container.readAt != nil || container.hasProbe && container.exitCode != nil
             let isHealthy = container.stopsAt == nil ? container.exitCode == nil && !container.isUnhealthy : nil
             container.instance.isRegistered = container.isStopKnown ? false : isKnown ? isHealthy : nil
             container.instance.isDrained = false

@@ -44,6 +44,7 @@ import Testing
             let plan = try RemovalPlan(request, cluster: cluster)
             let spared = plan.spared.map { "\($0.key.bytes[0]) \($0.users.joined())" }
             return "\((plan.host?.actor.high ?? 0) >> 32) revokes \(plan.revoked.map { $0.bytes[0] }) spares (\(spared.joined()))"
+                + (plan.predecessors.isEmpty ? "" : " with \(plan.predecessors.map { $0.high >> 32 })")
         } catch {
             return error.text
         }
@@ -73,8 +74,8 @@ import Testing
 
     @Test("removal plan: an absent host keeps its key, unless the removed host has taken it over")
     func absentHosts() {
-        #expect(plan("10.0.0.9") == "9 revokes [] spares (9 hazel)" && plan("10.0.0.10") == "10 revokes [9] spares ()")
-        #expect(plan("hazel").contains("matches 2 hosts"))
+        #expect(plan("10.0.0.9") == "9 revokes [] spares (9 hazel)" && plan("10.0.0.10") == plan("hazel"))
+        #expect(plan("hazel") == "10 revokes [9] spares () with [9]")
         #expect(plan("liar") == "12 revokes [12] spares (11 ivy)" && plan("heir") == "14 revokes [13, 14] spares ()")
         #expect(plan("liar", keys: [11]) == "12 revokes [12, 11] spares ()" && plan("liar", removed: [11]) == plan("liar", keys: [11]))
     }

@@ -16,15 +16,38 @@ import Testing
         evidence.level(with: [LevelPeer(Self.ash, standing)])
         evidence.sampled()
         evidence.review(isPermanent: { _ in isPermanent }, expected: { isBirchGone ? [Self.ash] : [Self.ash, Self.birch] })
+        evidence.review(permanent: { isBirchGone ? [Self.ash] : [Self.ash, Self.birch] }, lacksSource: { _ in false })
         return evidence
     }
 
     @Test("evidence: a permanent member that has synced is a witness, and so is one of an earlier release")
     func witness() {
-        for standing in [SyncStanding.current, .serving, .synced, nil] {
+        for standing in [SyncStanding.current, .unconfirmed, .serving, .synced, nil] {
             let result = evidence(standing)
-            #expect(result.suffices && result.isWitnessed && !result.awaitsWitness && result.standing(in: .current) == .current)
+            #expect(result.suffices && result.isWitnessed && !result.awaitsWitness && result.standing(in: .current).hasCaughtUp)
         }
+    }
+
+    @Test("evidence: hosts that start together confirm each other only if no permanent host is missing")
+    func confirmation() {
+        #expect(evidence(.current).isConfirmed && evidence(nil).isConfirmed && evidence(.synced, isBirchGone: true).isConfirmed)
+        for standing in [SyncStanding.unconfirmed, .serving, .synced] {
+            var result = evidence(standing)
+            #expect(result.standing(in: .current) == .unconfirmed && result.standing(in: .current, hasRunLong: true) == .current)
+            result.level(with: [LevelPeer(Self.ash, .current)])
+            #expect(!result.isConfirmed)
+        }
+    }
+
+    @Test("evidence: a new host that knows of its cluster does not sync by meeting another new one")
+    func joiner() {
+        var evidence = PeerEvidence(hadSynced: false, awaited: [], isSource: false)
+        evidence.level(with: [LevelPeer(Self.ash, .unsynced)])
+        evidence.sampled()
+        evidence.review(permanent: { [Self.birch] }, lacksSource: { !$0.contains(Self.birch) })
+        #expect(!evidence.suffices && evidence.standing(in: .gaveUp) == .unsynced)
+        evidence.level(with: [LevelPeer(Self.birch, .current)])
+        #expect(evidence.suffices)
     }
 
     @Test("evidence: an empty peer shows nothing while a permanent host is missing")

@@ -6,7 +6,7 @@ import signal
 import subprocess
 
 from postgres_frames import execute
-from support import InitAgent, Workspace, check_equal, free_ports, wait_until
+from support import DiskSnapshot, InitAgent, Workspace, check_equal, free_ports, wait_until
 
 TIMEOUT = 60
 WARNING = "no peer has confirmed"
@@ -166,3 +166,74 @@ def test_image_with_a_backup(workspace: Workspace) -> None:
         actors.add(host.serve().actor())
     check_equal(len(actors), 4, "the number of actor IDs")
     await_orders([founder], 1)
+
+
+def founded(workspace: Workspace, *options: str) -> tuple[PackagedAgent, PackagedAgent]:
+    """A first host with the table `orders`, and one that has joined it with a token that has these options."""
+    first, second = PackagedAgent(workspace, "first"), PackagedAgent(workspace, "second")
+    first.edit(f'schema_paths = ["{first.directory}/schema"]', 'schema = "shared"')
+    second.edit(f'schema_paths = ["{second.directory}/schema"]', 'schema = "shared"')
+    first.init("cluster", f"127.0.0.1:{first.gossip_port}")
+    execute(first.serve().pg_port, "CREATE TABLE orders (id bigserial PRIMARY KEY, who text)")
+    second.init("join", "--address", f"127.0.0.1:{second.gossip_port}", token=first.cli("join-token", "create", *options).stdout)
+    return first, second.serve()
+
+
+def test_leave_waits_for_the_handover(workspace: Workspace) -> None:
+    """`patina leave` fails if no permanent host has the writes, and succeeds once one has."""
+    first, instance = founded(workspace, "--ephemeral")
+    first.started_process.send_signal(signal.SIGSTOP)
+    instance.order(5)
+    check_equal(WARNING in instance.cli("leave", expect=1).stderr, True, "whether the command names the problem")
+    instance.started_process.wait(1)
+    first.started_process.send_signal(signal.SIGCONT)
+    instance.serve().cli("leave")
+    instance.started_process.wait(1)
+    await_orders([first], 5)
+
+
+def test_only_permanent_host_is_rolled_back(workspace: Workspace) -> None:
+    """It repeats no key, although its files are from a time without instances."""
+    first, instance = founded(workspace, "--ephemeral")
+    first.order(1)
+    instance.cli("leave")
+    first.terminate()
+    files = DiskSnapshot(first)
+    lost = first.serve().order(5)
+    first.terminate()
+    files.roll_back()
+    check_equal(set(first.serve().order(5)) & set(lost), set(), "the repeated keys")
+
+
+def test_first_host_loses_its_database(workspace: Workspace) -> None:
+    """It finds its peer in the admission register, and is ready only with the data."""
+    first, second = founded(workspace)
+    lost = first.order(5)
+    await_orders([second], 5)
+    register = first.database.parent / "tls-state.db" / "admissions"
+    wait_until(lambda: bytes.fromhex(second.actor().replace("-", "")) in register.read_bytes(), TIMEOUT, "the peer is registered")
+    first.terminate()
+    for path in first.database.parent.glob("state.db*"):
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    check_equal(first.serve().client().scalar("SELECT count(*) FROM orders"), 5, "the rows of the ready host")
+    check_equal(set(first.order(5)) & set(lost), set(), "the repeated keys")
+
+
+def test_instances_without_their_source(workspace: Workspace) -> None:
+    """Two hosts that have joined with a token do not become ready by meeting each other."""
+    first, second = founded(workspace)
+    first.order(5)
+    third = PackagedAgent(workspace, "third")
+    third.edit(f'schema_paths = ["{third.directory}/schema"]', 'schema = "shared"')
+    third.init("join", "--address", f"127.0.0.1:{third.gossip_port}", token=first.cli("join-token", "create").stdout)
+    second.terminate()
+    first.terminate()
+    for path in second.database.parent.glob("state.db*"):
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+    for host in (second, third):
+        host.start()
+    wait_until(lambda: "none of the peers" in second.client().request("GET", "/v1/status").text, TIMEOUT, "the host reports why it waits")
+    check_equal([host.client().request("GET", "/v1/ready").status for host in (second, third)], [503, 503], "the readiness")
+    first.serve()
+    await_orders([second, third], 5)
+    wait_until(lambda: all(host.client().request("GET", "/v1/ready").status == 200 for host in (second, third)), TIMEOUT, "both are ready")

@@ -259,3 +259,22 @@ def test_restart_after_a_restore_keeps_the_new_range(workspace: Workspace) -> No
     first.terminate()
     check_equal(order(first.start(), "later")[0] >> 30, keys[0] >> 30, "the range")
     check(COLLISION not in first.log_text(), first.log_end())
+
+
+def test_hosts_that_are_rolled_back_together(workspace: Workspace) -> None:
+    """They do not vouch for each other's ranges while the host that has their lost writes is down."""
+    first, second = shop(workspace)
+    third = Server(workspace, "third", first, shared=True).start()
+    await_orders([third], 1)
+    workspace.wait_for_members([first, second, third])
+    order(second, "early", 1)
+    await_orders([first, third], 2)
+    third.terminate()
+    files = save(second)
+    lost = order(second.start(), "lost")
+    await_orders([first], 7)
+    first.kill()
+    roll_back(second, files)
+    third.start()
+    keys = order(second.start(), "new")
+    check(not set(keys) & set(lost), f"{keys} repeat some of {lost}")

@@ -31,6 +31,9 @@ final class AdminConnection: Sendable {
         return descriptor
     }
 
+    /// Leaves the descriptor open, so that the other end notices the exit of this process.
+    func keepUntilExit() { isOpen.store(false, ordering: .relaxed) }
+
     /// Shuts the connection down from any thread, which wakes a blocked reader or writer.
     func interrupt() { shutdown(descriptor, CInt(SHUT_RDWR)) }
 

@@ -28,6 +28,8 @@ public final class AdminSocket: Sendable {
         /// Descriptors open on `/dev/null`. The first is never released.
         var reserve: [CInt] = []
         var connections: [UInt64: AdminConnection] = [:]
+        /// The clients that have told the agent to leave, and wait for the result. They outlast `stop`.
+        var leavers: [(connection: AdminConnection, wantsCodes: Bool)] = []
         var nextConnection: UInt64 = 0
         /// Threads that have not ended.
         var threads = 0
@@ -93,6 +95,15 @@ public final class AdminSocket: Sendable {
         }
         guard wasStarted else { return }
         if let duration { _ = await ended.wait(atMost: duration) } else { _ = await ended.wait() }
+    }
+
+    /// Sends the last frame of each `LeaveRequest`.
+    func finishLeaving(problem: String?) {
+        let response = problem.map { AdminResponse.failure($0, code: .unavailable) } ?? .success
+        for (connection, wantsCodes) in state.withLock({ $0.leavers }) {
+            try? connection.send(response.json(includesCode: wantsCodes))
+            connection.keepUntilExit()
+        }
     }
 
     private func threadEnded() {
@@ -171,7 +182,7 @@ public final class AdminSocket: Sendable {
     /// Closes a connection, returning its descriptor to the reserve if that is not full.
     private func end(_ number: UInt64, _ connection: AdminConnection) {
         state.withLock { state in
-            state.connections[number] = nil
+            guard state.connections.removeValue(forKey: number) != nil else { return }
             guard !state.isStopping, state.reserve.count <= Limits.reservedDescriptors, let other = state.reserve.first else { return }
             state.reserve.append(connection.exchange(for: other))
         }
@@ -192,8 +203,16 @@ public final class AdminSocket: Sendable {
                     continue
                 }
                 if LeaveRequest.isAsked(by: frame) {
-                    for response in waitFor(service.leave) { try connection.send(response.json(includesCode: wantsCodes)) }
-                    continue
+                    guard let registry = service.registry else {
+                        try refuse("this agent cannot be stopped by a command", code: .unavailable)
+                        continue
+                    }
+                    try? connection.send(LeaveRequest.accepted.json())
+                    state.withLock { [wantsCodes] state in
+                        state.connections = state.connections.filter { $0.value !== connection }
+                        state.leavers.append((connection, wantsCodes))
+                    }
+                    return waitFor { await registry.leaveCluster() }
                 }
                 if let content = ClusterTokenRequest.content(of: frame) {
                     let responses = waitFor { [service] in

@@ -35,6 +35,7 @@ struct CertificateStore: Sendable {
 
     private static func stateFile(in folder: String) -> String { "\(folder)/ca_state" }
     private static func keyFile(root: PublicKeyID, in folder: String) -> String { "\(folder)/signer-\(root).key" }
+    var admissionsFile: String { "\(folder)/admissions" }
     private var rootsFile: String { "\(folder)/\(Certificates.caCertificateFile)" }
     private func rootsFile(of section: TLSSection) -> String { "\(folder)/\(section.name)_\(Certificates.caCertificateFile)" }
     private func renewedFile(_ role: Role) -> String { "\(folder)/\(role)_cert.pem" }
@@ -181,6 +182,21 @@ struct CertificateStore: Sendable {
         case .mutual(let server, _, let client): result.gossip.security = .mutual(server: pair(server), ca: roots, client: pair(client))
         }
         return result
+    }
+
+    // MARK: The cluster
+
+    func readAdmissions() throws -> [UInt8]? {
+        Files.exists(admissionsFile) ? try Files.read(admissionsFile, limit: ClusterRecord.kindByteLimit) : nil
+    }
+
+    /// Tells a starting node what these files show about its cluster. Those that cannot be read are reported later.
+    func describeCluster(in runtime: inout RuntimeConfiguration) {
+        guard let ca = try? readCA(for: caFile), let certificates = try? certificates(roots: ca.roots) else { return }
+        runtime.hasJoined = certificates.contains { $0.path?.intermediates.first?.isSigner == true }
+        guard let register = try? readAdmissions() else { return }
+        let keys = certificates.map(\.leaf.key)
+        runtime.lostPeers = { Admission.lostPeers(in: register, of: $0, keys: keys, at: time(nil)) }
     }
 
     // MARK: A signer's keys

@@ -15,7 +15,7 @@ final class NodeCertificateStorage: CertificateStorage {
 
     var folder: String { store.folder }
     var caFile: String { store.caFile }
-    var admissionsFile: String { "\(folder)/admissions" }
+    var admissionsFile: String { store.admissionsFile }
 
     func readCA() throws -> ClusterCA { try store.readCA(for: caFile) }
     func save(_ ca: ClusterCA) throws { try store.save(ca) }
@@ -37,9 +37,7 @@ final class NodeCertificateStorage: CertificateStorage {
     func saveSignerKey(_ key: [UInt8], root: PublicKeyID) throws { try store.saveSignerKey(key, root: root) }
     func removeSignerKey(root: PublicKeyID) { store.removeSignerKey(root: root) }
 
-    func readAdmissions() throws -> [UInt8]? {
-        Files.exists(admissionsFile) ? try Files.read(admissionsFile, limit: ClusterRecord.kindByteLimit) : nil
-    }
+    func readAdmissions() throws -> [UInt8]? { try store.readAdmissions() }
 
     func saveAdmissions(_ bytes: [UInt8]) throws { try Files.renewSecret(admissionsFile, with: bytes, newMode: 0o644) }
 }

@@ -43,12 +43,16 @@ protocol AgentNode: NodeAccess, SessionSQLProvider, SchemaAccess, SurveyAccess, 
 
     /// Finishes accepted transactions, hands them over, leaves the cluster and closes everything. A second call waits for the first.
     func shutdown() async
+
+    /// After the shutdown: why the node's writes may not have reached a permanent member. Nil if they have.
+    var handoverProblem: String? { get }
 }
 
 extension AgentNode {
     var quarantine: Quarantine? { nil }
     var past: DatabasePast { DatabasePast() }
     var tracer: Tracer? { nil }
+    var handoverProblem: String? { nil }
     func addController(_ make: @escaping @Sendable () -> any Controller) async -> Bool { false }
     func reviewControllers() {}
     func ping() async {}

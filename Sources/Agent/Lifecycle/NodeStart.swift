@@ -69,6 +69,7 @@ let startRuntime: NodeStarter = { configuration, logger in
     do { runtime.quic.managed = try CertificateStore(configuration)?.credentialsAtStart() ?? ManagedCredentials() } catch {
         throw AgentError.configuration(key: "gossip.tls", reason: "\(error)")
     }
+    CertificateStore(configuration)?.describeCluster(in: &runtime)
     let denials = DenialFile.path(database: configuration.database.path)
     do { runtime.denials = try DenialFile(path: denials) } catch {
         throw AgentError.database(

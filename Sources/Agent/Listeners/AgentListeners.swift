@@ -176,6 +176,7 @@ struct AgentListeners: Sendable {
         _ = await answered.wait(atMost: Grace.requests)
         await socket.stop(atMost: Grace.commands)
         await context.node.shutdown()
+        socket.finishLeaving(problem: context.node.handoverProblem)
         // The node and the catalog refer to each other.
         context.node.show(services: nil)
         // Connections that are still open end with the process, or when their server's grace period expires.

@@ -51,9 +51,9 @@ package struct HostView: Hashable, Sendable {
     package var wait = Wait.nothing
     /// The host has no witness, and some permanent host may know more than the peers that it has met.
     package var awaitsWitness = false
-    /// The same, for a host that left so long ago that it is no member, but was not removed. Only identity values take it into account,
-    /// because they can do without it.
-    package var hasUnlistedWitness = false
+    /// If the host was rolled back, alone or together with the peers that it has met, another host may have the lost writes. Only identity
+    /// values take that into account, because they can do without an answer.
+    package var mayLackOwnWrites = false
     /// The database has caught up with this cluster at some time, or is the cluster's first. Otherwise it knows nothing about the cluster.
     package var mayAnswer = true
     /// The result of `/v1/ready`.
@@ -99,7 +99,7 @@ package struct HostView: Hashable, Sendable {
     /// Purge keys and dropped tables, and delete the rows of forgotten hosts.
     package var mayDestroy: Bool { permissions.contains(.destroy) && mayAnswer && !awaitsWitness }
     /// Continue in the identity ranges of the previous run.
-    package var mayKeepRanges: Bool { hasCaughtUp && wait == .nothing && !awaitsWitness && !hasUnlistedWitness }
+    package var mayKeepRanges: Bool { hasCaughtUp && wait == .nothing && !awaitsWitness && !mayLackOwnWrites }
     /// Run DDL that drops, renames or converts something. Other DDL needs only `mayWrite` and `mayAnswer`.
     package var mayMigrate: Bool { mayWrite && (isReady || evidence == .noPeers) }
 

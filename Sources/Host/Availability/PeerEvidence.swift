@@ -3,8 +3,12 @@ import PatinaProtocol
 /// Decides what the peers that a host is level with show about its cluster. It is a pure state machine.
 ///
 /// A peer that has never synced knows only what it was given, possibly by this very host. Beside such peers, the host has therefore
-/// caught up only once it has met all permanent hosts of its previous run, or they are gone. Hosts that all start empty sync by meeting.
+/// caught up only once it has met all permanent hosts of its previous run, or they are gone. Hosts that all start empty sync by meeting,
+/// unless something shows that their cluster exists already.
 struct PeerEvidence {
+    /// This many permanent hosts stand in for all, because a host of a large cluster would take too long to meet each.
+    static let confirmingHosts = 8
+
     /// The database had synced before this start.
     private let hadSynced: Bool
     /// The permanent hosts of the previous run that this one has not been level with.
@@ -17,18 +21,33 @@ struct PeerEvidence {
     /// The protocol has asked enough peers.
     private(set) var isSampled = false
     private var isDue = false
+    /// The peers that the host has been level with, for as long as a decision depends on them.
+    private(set) var met: Set<ActorID> = []
+    /// The host has never synced, and may not yet take peers that have not synced either for its cluster.
+    private var seeksSource: Bool
+    /// The host has met all permanent hosts, or a peer that was confirmed already. Hosts that start together cannot confirm each other,
+    /// because they may all have been rolled back.
+    private(set) var isConfirmed = false
 
-    init(hadSynced: Bool, awaited: some Sequence<ActorID>) { (self.hadSynced, self.awaited) = (hadSynced, Set(awaited)) }
+    /// - Parameter isSource: the host's own data may be all that its cluster has, although it has not synced.
+    init(hadSynced: Bool, awaited: some Sequence<ActorID>, isSource: Bool = true) {
+        (self.hadSynced, self.awaited, seeksSource) = (hadSynced, Set(awaited), !hadSynced && !isSource)
+    }
 
     // MARK: Inputs
 
     mutating func level(with peers: [LevelPeer]) {
+        // A peer that is found to be current only later may merely have run for long enough.
+        if !suffices, peers.contains(where: { $0.standing ?? .current == .current }) { isConfirmed = true }
         for peer in peers {
             awaited.remove(peer.actor)
-            if (peer.standing ?? .current).rawValue > best.rawValue { best = peer.standing ?? .current }
+            if !isConfirmed || !suffices { met.insert(peer.actor) }
+            let standing = peer.standing?.hasCaughtUp == false ? peer.standing ?? .current : .current
+            if standing.rawValue > best.rawValue { best = standing }
         }
+        if best != .unsynced { seeksSource = false }
         witnesses = peers.filter(\.isWitness).map(\.actor)
-        hasCurrentPeer = hasCurrentPeer || peers.contains { $0.standing == .current }
+        hasCurrentPeer = hasCurrentPeer || peers.contains { $0.standing?.hasCaughtUp == true }
     }
 
     mutating func sampled() { (isSampled, isDue) = (true, true) }
@@ -39,6 +58,16 @@ struct PeerEvidence {
     mutating func review(isPermanent: (ActorID) -> Bool, expected: () -> Set<ActorID>) {
         hasPermanentWitness = hasPermanentWitness || witnesses.contains(where: isPermanent)
         if isSampled, !hasPermanentWitness, !awaited.isEmpty { awaited.formIntersection(expected()) }
+    }
+
+    /// - Parameters:
+    ///   - permanent: the other permanent hosts that are neither removed nor replaced, even if they are forgotten.
+    ///   - lacksSource: whether the cluster is known to exist, and a host that may have its data is not among these.
+    mutating func review(permanent: () -> [ActorID], lacksSource: (_ met: Set<ActorID>) -> Bool) {
+        if isSampled, seeksSource { seeksSource = lacksSource(met) }
+        guard suffices, !isConfirmed else { return }
+        let hosts = permanent()
+        isConfirmed = !hadSynced && best == .unsynced || hosts.count(where: met.contains) >= min(hosts.count, Self.confirmingHosts)
     }
 
     /// Returns true once for each sample, when it suffices.
@@ -57,7 +86,7 @@ struct PeerEvidence {
     private(set) var hasCurrentPeer = false
 
     /// A copy of a host that does not serve yet must not serve either.
-    var suffices: Bool { isSampled && (hadSynced ? best != .unsynced || awaited.isEmpty : best != .synced) }
+    var suffices: Bool { isSampled && (hadSynced ? best != .unsynced || awaited.isEmpty : best != .synced && !seeksSource) }
 
     /// All that the host knows comes from peers that had not caught up themselves.
     private var isCopy: Bool { !hadSynced && [.copied, .synced, .serving].contains(best) }
@@ -65,12 +94,15 @@ struct PeerEvidence {
     var isWitnessed: Bool { hasPermanentWitness && !isCopy }
     var awaitsWitness: Bool { isCopy || !hasPermanentWitness && !awaited.isEmpty }
 
-    func standing(in phase: HostView.Phase) -> SyncStanding {
+    /// - Parameter hasRunLong: the host vouches for its peers even if it is not confirmed.
+    func standing(in phase: HostView.Phase, hasRunLong: Bool = false) -> SyncStanding {
         guard hadSynced || suffices else { return .unsynced }
         if isCopy { return .copied }
         switch phase {
         case .catchingUp, .gaveUp: return .synced
-        case .current, .loading: return !awaitsWitness && (phase == .current || suffices) ? .current : .serving
+        case .current, .loading:
+            guard !awaitsWitness, phase == .current || suffices else { return .serving }
+            return isConfirmed || hasRunLong ? .current : .unconfirmed
         case .alone, .cutOff, .outOfDate, .removed: return .serving
         }
     }

@@ -9,6 +9,9 @@ package final class AvailabilityController: Controller {
     private static let ticks = (write: Duration.milliseconds(5), busy: Duration.milliseconds(250), idle: Duration.seconds(3))
     /// How long a member must have been unreachable to be reported.
     private static let unreachableTime = Duration.seconds(5)
+    /// After this time, a host that is not confirmed vouches for starting peers all the same. One host that is gone for good would
+    /// otherwise cost an identity range at every later start.
+    private static let confirmationTime = Duration.seconds(3_600)
 
     private(set) var view = HostView()
     private(set) var members: MemberWatch
@@ -23,6 +26,7 @@ package final class AvailabilityController: Controller {
     private let table: MemberTableController
     private let deferredVersions: () -> Int
     private let startedAt: Instant
+    private let knowsCluster: Bool
     /// What the driver, the node, the store and the log were last told.
     private var told: (view: HostView, standing: SyncStanding?, mark: SyncMark?, isolation: String?, ofSchemaFiles: Bool)
     private var isTimerSet = false
@@ -34,6 +38,7 @@ package final class AvailabilityController: Controller {
     ) {
         let (own, wall, limits) = (database.actor, settings.store.wallClock() / 1_000_000, settings.availability)
         (self.table, startedAt, deferredVersions) = (table, now, environment.deferredVersions)
+        knowsCluster = environment.knowsCluster
         told = (HostView(), nil, database.memory?.mark, nil, false)
         let rows = (database.memory?.members ?? []).map {
             stored -> (row: MemberChanges.Row, since: Instant) in
@@ -50,13 +55,15 @@ package final class AvailabilityController: Controller {
         let contacts: [Member.State?] = database.members.filter { $0.actor != own }.map { states[$0.actor] }
         expectsOthers = !contacts.isEmpty || !environment.isFirst
         // The saved members lack those that had left. The first review finds out whether they were removed.
-        let hasStoppedPeers = contacts.isEmpty && told.mark == .cluster(network) && !known.permanentHosts(besides: [], removals: []).isEmpty
+        let knewHosts = told.mark == .cluster(network) && !known.permanentHosts(besides: [], removals: []).isEmpty
+        let hasStoppedPeers = contacts.isEmpty && (knewHosts || told.mark == .never && environment.hasLostPeers)
         readiness = ReadinessTracker(
             mark: told.mark, cluster: network, isFirst: environment.isFirst, contacts: hasStoppedPeers ? [.left] : contacts,
             isStrict: limits.isStrict, hasCredentials: environment.hasCredentials, now: now)
         let hadSynced = readiness.mark == .cluster(network)
         let permanent = rows.map(\.row).filter { $0.record.actor != own && !$0.attributes.isEphemeral }
-        evidence = PeerEvidence(hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [])
+        evidence = PeerEvidence(
+            hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [], isSource: readiness.mark == .restored)
         let hadPeers = hasStoppedPeers || readiness.mark == .restored && (!known.hosts.isEmpty || database.ledger.actors.count > 1)
         delay = WriteDelay(limit: limits.writeDelay, mark: readiness.mark, expectsOthers: expectsOthers, hadPeers: hadPeers, now: now)
         if settings.mutant == .writesAtOnce || settings.mutant == .rollbackIgnored && hadSynced { delay.shorten(to: .identityValues) }
@@ -211,7 +218,38 @@ package final class AvailabilityController: Controller {
         } expected: {
             Set(context.hostStates().filter { !$0.isReplaced }.map(\.member.member.record.actor))
         }
+        evidence.review {
+            permanentMembers(in: context) + unlistedHosts(in: context).map(\.record.actor)
+        } lacksSource: { met in
+            lacksSource(having: met, in: context)
+        }
         if evidence.takeCatchUp() { readiness.caughtUp(now: context.now) }
+    }
+
+    /// The other permanent members, present or not.
+    private func permanentMembers(in context: any ControllerContext) -> [ActorID] {
+        context.hostStates().filter { !$0.isSelf && !$0.isReplaced && !$0.member.member.attributes.isEphemeral }
+            .map(\.member.member.record.actor)
+    }
+
+    /// For a host that has met only peers which have never synced. A dead bootstrap address does not hold up a cluster that may be new.
+    private func lacksSource(having met: Set<ActorID>, in context: any ControllerContext) -> Bool {
+        let (node, known, own) = (context.node, context.knownHosts.hosts, context.node.configuration.actor)
+        guard !readiness.isFirst, knowsCluster || node.ledger.actors.contains(where: { $0 != own && !met.contains($0) }) else {
+            return false
+        }
+        if !permanentMembers(in: context).allSatisfy(met.contains) { return true }
+        let removed = context.records(of: .removal).compactMap { HostRemoval($0)?.actor }
+        let ephemeral = context.knownHosts.sortedHosts.filter(\.isEphemeral).map(\.record.actor)
+        let settled = ([own] + met.sorted() + removed + ephemeral).compactMap { (node.member($0)?.record ?? known[$0]?.record)?.address }
+        return knowsCluster && !node.bootstrap.allSatisfy(settled.contains)
+    }
+
+    /// Their successors come without notice, so a host that finds none cannot tell whether its files merely predate them.
+    private func hadEphemeralPeers(in context: any ControllerContext) -> Bool {
+        let removed = Set(context.records(of: .removal).compactMap { HostRemoval($0)?.actor } + [context.node.configuration.actor])
+        // unordered: any one decides.
+        return context.knownHosts.hosts.values.contains { $0.isEphemeral && !$0.isLeftBehind && !removed.contains($0.record.actor) }
     }
 
     private func readinessFacts(in context: any ControllerContext) -> ReadinessTracker.Facts {
@@ -267,7 +305,7 @@ package final class AvailabilityController: Controller {
         var new = HostView()
         new.evidence = readiness.isPreparedWithPeers ? evidence.isWitnessed ? .witness : .peers : readiness.isStandalone ? .noPeers : .none
         (new.wait, new.awaitsWitness, new.mayAnswer) = (delay.wait, evidence.awaitsWitness && !readiness.isStandalone, readiness.hasSynced)
-        new.hasUnlistedWitness = new.evidence == .peers && !unlistedHosts(in: context).isEmpty
+        new.mayLackOwnWrites = new.evidence == .noPeers ? hadEphemeralPeers(in: context) : !evidence.isConfirmed
         new.removal = context.ownRemoval
         new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
 
@@ -328,7 +366,9 @@ package final class AvailabilityController: Controller {
         // A host that has removed itself must still pass on that record.
         let isSilenced =
             view.phase == .removed && node.ownRemoval?.author != node.configuration.actor && context.settings.mutant != .refusalIgnored
-        let standing = isSilenced ? .removed : evidence.standing(in: view.phase)
+        let confirmedAt = startedAt + Self.confirmationTime
+        let standing = isSilenced ? .removed : evidence.standing(in: view.phase, hasRunLong: context.now >= confirmedAt)
+        if standing == .unconfirmed, told.standing != standing { context.wake(self, at: confirmedAt) }
         if standing != told.standing { context.emit(.deliver(.command(.stand(standing)))) }
         told.standing = standing
     }
@@ -365,7 +405,8 @@ package final class AvailabilityController: Controller {
         let isStuck = lacksWitness && !readiness.isCurrent && delay.wait == .nothing
         // Those that are down have a problem of their own.
         let awaited = isStuck ? context.hostStates().filter { $0.fate != .down }.map(\.member.member) : []
-        let named = awaited.filter { !$0.state.isPresent && evidence.awaited.contains($0.record.actor) }.map(Symptom.awaited)
+        let missing = readiness.hasSynced ? evidence.awaited : Set(isStuck ? permanentMembers(in: context) : []).subtracting(evidence.met)
+        let named = awaited.filter { !$0.state.isPresent && missing.contains($0.record.actor) }.map(Symptom.awaited)
         return stopped + (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
             + (isStuck ? [.lacksWitness] + named.prefix(Symptom.namedLimit) : [])
             + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)

@@ -24,7 +24,7 @@ extension Symptom {
     static let lacksWitness = Symptom(
         .cutOff,
         "this host is not ready, because none of the peers that it reaches has caught up with the cluster: start a permanent host that is "
-            + "down, or retire those hosts with `patina cluster remove`", about: "no witness")
+            + "down, or retire those hosts with `patina cluster remove` and take them out of gossip.bootstrap", about: "no witness")
 
     /// Names the actor, because the host may have a new one by now.
     static func awaited(_ member: Member) -> Symptom {

@@ -65,6 +65,10 @@ package struct HostEnvironment {
     package var isFirst: Bool
     /// The host has certificates for a cluster.
     package var hasCredentials = false
+    /// Files that outlast the database show that the cluster exists: a certificate from a signer, or a signer's register of other hosts.
+    package var knowsCluster = false
+    /// That register names hosts which an earlier database of this host knew.
+    package var hasLostPeers = false
     /// False if the schema files were postponed until the node has synced.
     package var hasAppliedFiles = true
     /// The details of the members that SQL queries can read.

@@ -12,6 +12,10 @@ package enum SyncStanding: UInt8, Hashable, Sendable {
     case current = 4
     /// It sends no versions and confirms none. It still fetches them, because one may lift its removal.
     case removed = 5
+    /// It has caught up, but only with peers that had just started too, and so may have been rolled back together with it.
+    case unconfirmed = 6
+
+    package var hasCaughtUp: Bool { self == .current || self == .unconfirmed }
 }
 
 extension MemberFeatures {
@@ -28,5 +32,5 @@ package struct LevelPeer: Hashable, Sendable {
     package init(_ actor: ActorID, _ standing: SyncStanding?) { (self.actor, self.standing) = (actor, standing) }
 
     /// Its versions may include those that this node has missed or lost. Others may only have what this node gave them.
-    package var isWitness: Bool { standing.map { [.synced, .serving, .current].contains($0) } ?? true }
+    package var isWitness: Bool { standing.map { [.synced, .serving, .current, .unconfirmed].contains($0) } ?? true }
 }

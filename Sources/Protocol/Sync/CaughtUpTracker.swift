@@ -81,8 +81,10 @@ struct CaughtUpTracker: Sendable {
 
     func isLevel(with peer: ActorID) -> Bool { peers.contains { $0.actor == peer } }
 
-    /// The peer had not caught up itself when it was last asked.
-    func isWaiting(_ peer: ActorID) -> Bool { peers.contains { $0.actor == peer && $0.standing == .synced } }
+    /// The peer had not caught up itself when it was last asked. One that has never synced counts only after the sample.
+    func isWaiting(_ peer: ActorID) -> Bool {
+        peers.contains { $0.actor == peer && ($0.standing == .synced || isComplete && $0.standing == .unsynced) }
+    }
 
     mutating func noteSilence(of peer: ActorID, now: Instant) {
         guard !isComplete, !unreachable.contains(where: { $0.peer == peer }) else { return }

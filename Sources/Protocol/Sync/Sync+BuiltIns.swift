@@ -117,7 +117,7 @@ extension Sync {
         builtIns?.submitted = fetched
         builtIns?.notBefore = now + (isRepeated ? BuiltInCatchUp.blockedPause : BuiltInCatchUp.interval)
         let namesDependent = context.features(of: session.server.actor).contains(.builtInDependencies)
-        if namesDependent, session.standing == .current, !caughtUp.isComplete {
+        if namesDependent, session.standing?.hasCaughtUp == true, !caughtUp.isComplete {
             builtInsToApply = fetched
             builtInsToApply?.insert(session.mixed)
         }

@@ -3,22 +3,26 @@ import PatinaProtocol
 
 /// The first step of a graceful stop.
 extension NodeDriver {
+    struct HandoverEnd: Sendable {
+        var warning: String?
+    }
+
     /// Completes `handedOver` once a permanent member has everything that this node has, or waiting longer would not help.
     func handOver(timeout: Duration) {
         loop.preconditionCurrent()
-        guard let host = running?.host else { return handedOver.complete(()) }
+        guard let host = running?.host else { return handedOver.complete(HandoverEnd()) }
         send(.handOver(timeout: timeout, hasUnlistedHosts: host.hasUnlistedHosts))
     }
 
     func handoverEnded(_ outcome: HandoverOutcome) {
-        defer { handedOver.complete(()) }
         // A node that runs on its own has no peer to lose its writes to.
         let hasPeers = expectsOthers || members.count > 1 || running?.host.hasUnlistedHosts == true
-        guard let actor, hasPeers, let warning = outcome.warning else { return }
+        guard let actor, hasPeers, let warning = outcome.warning else { return handedOver.complete(HandoverEnd()) }
         var metadata = ["actor": "\(actor)", "versions": outcome.listedVersions(of: actor)]
         let others = outcome.unconfirmed.versionCount - (outcome.unconfirmed[actor]?.count ?? 0)
         if others > 0 { metadata["written_by_others"] = "\(others)" }
         logger.warning("\(warning)", metadata: metadata)
+        handedOver.complete(HandoverEnd(warning: warning))
     }
 }
 

@@ -28,6 +28,7 @@ final class NodeDriver: @unchecked Sendable {
         var dictionaries = DictionaryFiles()
         /// False if the schema files were postponed until the node has synced.
         var hasAppliedFiles = true
+        var hasLostPeers = false
         var denials: DenialKeeper?
     }
 
@@ -45,7 +46,7 @@ final class NodeDriver: @unchecked Sendable {
     let loop: EventLoop
     private let commits: CommitNotifier
     /// Completed when a graceful stop has handed over the node's writes, or has given up.
-    let handedOver = OneShot<Void>()
+    let handedOver = OneShot<HandoverEnd>()
     /// Completed when the graceful leave has been sent.
     let left = OneShot<Void>()
     /// The advertised address; nil before the start. Readable from any thread.
@@ -108,6 +109,7 @@ final class NodeDriver: @unchecked Sendable {
         environment.hasAppliedFiles = start.hasAppliedFiles
         environment.refusingPeer = { [unowned self] in endpoint?.trust.revokedBy.first }
         environment.denials = start.denials
+        (environment.knowsCluster, environment.hasLostPeers) = (configuration.hasJoined || start.hasLostPeers, start.hasLostPeers)
         environment.certificateKeys = { [transport = start.transport] in
             transport.identity?.credentials.map { $0.server.keys + $0.client.keys } ?? []
         }

@@ -149,7 +149,9 @@ public final class NodeRuntime: Sendable {
             let address = configuration.advertisedAddress(
                 bound: transport.localAddress, members: database.members.filter { $0.actor != database.actor }.map(\.address),
                 isCertified: { transport.identity?.names($0) == true }, logger: logger)
-            let resolver = BootstrapResolver(entries: entries, own: address, isIPv4Only: transport.localAddress.ipv4 != nil)
+            let lostPeers = database.memory?.mark == .never ? configuration.lostPeers(database.actor) : []
+            let called = lostPeers.filter { !$0.isEphemeral }.map { BootstrapEntry.address($0.address) }.filter { !entries.contains($0) }
+            let resolver = BootstrapResolver(entries: entries + called, own: address, isIPv4Only: transport.localAddress.ipv4 != nil)
             let node = configuration.host.node(
                 for: database, network: configuration.network(of: cluster), address: address, bootstrap: resolver.literal,
                 seed: configuration.seed ?? .random(in: 0 ... .max))
@@ -157,6 +159,7 @@ public final class NodeRuntime: Sendable {
                 node: node, database: database, transport: transport, writer: opened.writer, readers: readers, resolver: resolver,
                 recorder: recorder, keptFiles: opened.keptFiles, storeProblems: opened.problems,
                 dictionaries: DictionaryFiles(configuration.compression) { logger.warning("\($0)") }, hasAppliedFiles: !schema.isPostponed)
+            start.hasLostPeers = !lostPeers.isEmpty
             start.node.attributes = start.node.attributes.with(keyIDs: transport.memberKeys)
             do { try await start.loadDenials(configuration) } catch {
                 _ = try? await loop.submit { transport.shutdown() }.wait(atMost: ShutdownTimeout.transport)
@@ -364,6 +367,9 @@ public final class NodeRuntime: Sendable {
         if isFirst { await Task { await end() }.value }
         _ = await ended.wait()
     }
+
+    /// After the shutdown: why the node's writes may not have reached a permanent member. Nil if they have.
+    package var handoverProblem: String? { driver.handedOver.current.map(\.warning) ?? "shutdown: the handover did not finish" }
 
     private func handOver(timeout: Duration) async {
         let driver = driver

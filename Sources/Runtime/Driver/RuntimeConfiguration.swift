@@ -33,6 +33,11 @@ public struct RuntimeConfiguration: Sendable {
     /// The nodes to join through: `host:port`, `address:port` or `[address]:port`. The default port is 4001. Names are resolved
     /// periodically, by the system or by the DNS server whose address follows an `@`.
     public var bootstrap: [String] = []
+    /// The host has a certificate from a signer of its cluster.
+    package var hasJoined = false
+    /// The hosts that this one knew before it had the database with this actor ID. Until that has synced, the permanent ones count as
+    /// bootstrap addresses.
+    package var lostPeers: @Sendable (ActorID) -> [(address: Address, isEphemeral: Bool)] = { _ in [] }
 
     /// Checks the syntax of a `bootstrap` entry without resolving it.
     public static func check(bootstrap entry: String) throws(RuntimeError) { _ = try BootstrapEntry(entry) }

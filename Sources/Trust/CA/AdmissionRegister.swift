@@ -128,3 +128,23 @@ struct AdmissionRegister: Hashable, Sendable {
         }
     }
 }
+
+extension Admission {
+    /// The most hosts that `lostPeers` returns.
+    private static let lostPeerLimit = 16
+
+    /// The other hosts in a signer's own copy of the register, permanent ones first. Empty if the signer has had no other actor ID.
+    package static func lostPeers(in register: [UInt8], of actor: ActorID, keys: [PublicKeyID], at now: Int)
+        -> [(address: Address, isEphemeral: Bool)]
+    {
+        let members = AdmissionRegister(bytes: register).admitted(at: now).filter { $0.member != nil }
+        let isOwn = { (entry: Admission) in entry.member?.actor == actor || entry.keys.contains(where: keys.contains) }
+        guard members.filter(isOwn).map(\.member?.actor) != [actor] else { return [] }
+        let others = members.filter { !isOwn($0) }
+        var seen = Set<Address>()
+        let peers = (others.filter { !$0.isEphemeral } + others.filter(\.isEphemeral)).compactMap { entry in
+            entry.member.flatMap { seen.insert($0.address).inserted ? (address: $0.address, isEphemeral: entry.isEphemeral) : nil }
+        }
+        return Array(peers.prefix(lostPeerLimit))
+    }
+}

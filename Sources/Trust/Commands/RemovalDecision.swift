@@ -27,11 +27,13 @@ package struct RemovalDecision {
         changes = keys.flatMap { Revocation(key: $0).records(using: machine.crypto) }.map(ClusterRecordChange.put)
         guard let host = plan.host, host.removal == nil || !changes.isEmpty else { return }
         revokesSigner = !signer.changes.isEmpty
-        let removal = HostRemoval(
-            actor: host.actor, name: host.name ?? "", scope: .permanent, keys: plan.revoked, author: cluster.actor,
-            authorName: cluster.directory.hosts.first(where: \.isSelf)?.member.member.attributes.host ?? "",
-            time: UInt64(clamping: machine.wall))
-        changes += signer.changes + HostRemoval.changes(recording: [removal], besides: cluster.removals)
+        let authorName = cluster.directory.hosts.first(where: \.isSelf)?.member.member.attributes.host ?? ""
+        let removals = ([host.actor] + plan.predecessors).map { actor in
+            HostRemoval(
+                actor: actor, name: host.name ?? "", scope: .permanent, keys: plan.revoked, author: cluster.actor, authorName: authorName,
+                time: UInt64(clamping: machine.wall))
+        }
+        changes += signer.changes + HostRemoval.changes(recording: removals, besides: cluster.removals)
     }
 
     /// The changes that revoke the host's intermediate CA, if it is a signer, and why they need `--force`.

@@ -63,7 +63,7 @@ package struct RemovalPlan {
         var label: String { name ?? address?.description ?? "\(actor)" }
 
         /// It is a member, or is expected to return as one.
-        private var isExpected: Bool { fate != nil && fate != .replaced }
+        fileprivate var isExpected: Bool { fate != nil && fate != .replaced }
 
         /// Whether this host would be locked out unintentionally if its key were revoked together with another host.
         ///
@@ -100,6 +100,9 @@ package struct RemovalPlan {
     /// Absent hosts with the same name and another key, which stay admitted. Only the operator knows whether they were the same machine.
     package private(set) var namesakes: [ActorID] = []
 
+    /// The host's earlier actor IDs, which are removed with it because they had only the revoked keys.
+    private(set) var predecessors: [ActorID] = []
+
     /// - Parameter admitted: the admission register, which also has hosts that this node never met.
     init(_ request: Request, cluster: Cluster, admitted: [Admission] = []) throws(Refusal) {
         let (status, candidates) = (cluster.directory, Self.candidates(cluster, admitted))
@@ -122,6 +125,10 @@ package struct RemovalPlan {
             let users = candidates.filter { $0.isHarmed(byRevoking: key, of: host, isExplicit: request.keys.contains(key)) }.map(\.label)
             if users.isEmpty { revoked.append(key) } else { spared.append((key, Array(users.prefix(Self.listedLimit)))) }
         }
+        predecessors = candidates.filter { other in
+            other.actor != host?.actor && other.name != nil && other.name == host?.name && other.removal == nil && !other.isExpected
+                && !other.keysInUse.isEmpty && other.keysInUse.allSatisfy(revoked.contains)
+        }.map(\.actor)
         // A host that was met later may be the successor, which must not be suggested for removal.
         let metAt = host?.metAt ?? 0
         let current: [Candidate] = candidates.filter { $0.isPresent || (metAt > 0 && $0.metAt > metAt) }
@@ -189,6 +196,9 @@ package struct RemovalPlan {
         // Of several installations of one host, the operator means the current one if it has failed, and may mean any otherwise.
         let isOneHost = remaining.allSatisfy { $0.name == remaining[0].name }
         if isOneHost, members.count == 1, members[0].fate == .down { return members[0] }
+        // Those with the same keys can only be removed together.
+        let (keys, expected) = (Set(remaining[0].keysInUse), remaining.filter(\.isExpected))
+        if isOneHost, expected.count == 1, !keys.isEmpty, remaining.allSatisfy({ Set($0.keysInUse) == keys }) { return expected[0] }
         let list = remaining.prefix(listedLimit).map(\.summary).joined(separator: ", ")
         throw Refusal(text: "'\(shown)' matches \(remaining.count) hosts; use the actor ID of one: \(list)")
     }

@@ -42,6 +42,7 @@ final class TrustProcess: TrustDriver {
 
     func configure(_ environment: inout HostEnvironment) {
         (environment.hasCredentials, environment.denials) = (true, denials)
+        environment.knowsCluster = credentials.presented.issuers.count > 1
         environment.refusingPeer = { [weak self] in self?.refusingPeers.first }
         environment.certificateKeys = { [credentials] in [credentials.key] + credentials.presented.issuers.dropLast() }
     }

@@ -141,7 +141,7 @@ extension LiveRun.Evidence {
             }
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
-        evidence.commands.failures.merge(faults.failures.mapValues { SQLFailure(.temporary, $0) }) { first, _ in first }
+        evidence.commands.failures.merge(faults.failures) { first, _ in first }
         (evidence.trust, evidence.subscriptions, evidence.contacts) = (trust, subscriptions, plan.contacts)
         evidence.verification = verification
         evidence.rules = rules
@@ -163,7 +163,7 @@ extension LiveRun.Evidence {
         if plan.scenario.node.certificateSeconds != nil { evidence.measurements += trust.metrics }
         let dumps = tables.compactMap { $0 }
         if plan.sharesSchema, !dumps.isEmpty, dumps.allSatisfy({ $0.failure == nil }) {
-            evidence.measurements.append(.init(name: LiveEvidence.unseenWrites, value: Double(Set(dumps.flatMap(\.unseenWrites)).count)))
+            evidence.measurements.append(.init(name: ReportMetrics.unseenWrites, value: Double(Set(dumps.flatMap(\.unseenWrites)).count)))
         }
         return evidence
     }

@@ -161,7 +161,7 @@ import Testing
         #expect(report.verdict == .noVerdict && report.missingChecks.map(\.name) == ["workload.1 runs"], "\(report.checks)")
     }
 
-    @Test("migrations: one whose node was down leaves no verdict, unless its fault has another node")
+    @Test("migrations: one whose node was down leaves no verdict, even if its fault has another node")
     func missedMigration() throws {
         let crash = "[[fault]]\nkind = 'crash'\nselect = 'node:0'\nat = '1900ms'\nfor = '200ms..300ms'\n"
         let migration = Self.ddl("ALTER TABLE t ADD m integer")
@@ -170,7 +170,7 @@ import Testing
         #expect(report.faults[0].shortfall == "node:0 was not running")
         let result = WorkerResult(report)
         #expect(result.valid && !result.hasVerdict && result.unevaluated.map(\.check) == ["faults strike"])
-        #expect(try run(Self.postgres, migration.replacing("node:0", with: "node:0,1"), crash, Self.rule()).valid)
+        #expect(try run(Self.postgres, migration.replacing("node:0", with: "node:0,1"), crash, Self.rule()).verdict == .noVerdict)
     }
 
     @Test("rules: one about services is evaluated without further settings")

@@ -68,6 +68,7 @@ def test_layouts(workspace: Workspace) -> None:
     for sql, version, cause in (
         ("-- no-transaction\nSELECT 1; SELECT 2;", 11, "several transactions"),
         ("-- +migrate Up notransaction\nSELECT 1; SELECT 2;", 11, "several transactions"),
+        ("-- atlas:txmode none\nSELECT 1; SELECT 2;", 11, "several transactions"),
         ("BEGIN; SELECT 1; END; SELECT 2;", 11, "several transactions"),
         ("SELECT 1;", 12, "11_c would be skipped"),
         ("SELECT 1;", 11, "12_d would be skipped"),

@@ -128,6 +128,10 @@ def users(*faults: Document) -> Document:
     }
 
 
+def ddl(select: str, at: str, sql: str) -> Document:
+    return {"kind": "ddl", "select": select, "at": at, "sql": sql}
+
+
 def test_migrations_on_several_nodes(workspace: Workspace) -> None:
     """A second run of a migration may fail because of the first, but not because of the rows. One that missed writes is sent again."""
     cut = {"kind": "partition", "sides": [["node:0"], ["rest"]], "at": "1s", "for": "4s"}
@@ -166,9 +170,6 @@ def test_errors_beside_a_success(workspace: Workspace) -> None:
     copy_out = "CREATE TABLE emails (address text PRIMARY KEY); INSERT INTO emails SELECT email FROM users"
     convert = "ALTER TABLE users ALTER email TYPE int USING length(trim(email))"
 
-    def ddl(select: str, at: str, sql: str) -> Document:
-        return {"kind": "ddl", "select": select, "at": at, "sql": sql}
-
     for verdict, scenario in [
         ("failed", users(cut, ddl("node:0,1", "2s", copy_out))),
         ("failed", users(cut, ddl("node:0", "1500ms", "ALTER TABLE done ADD x int"), ddl("node:0,1", "2s", "UPDATE done SET x = 1"))),
@@ -178,6 +179,103 @@ def test_errors_beside_a_success(workspace: Workspace) -> None:
         check_equal(report(workspace, "sim run", scenario)["verdict"], verdict, f"the verdict of {scenario['fault']}")
     repeated = users(*(ddl(f"node:{node}", f"{5 + node}s", "ALTER TABLE users ADD note text") for node in range(2)))
     check_equal(failed_checks(report(workspace, "live run", repeated)), [], "a second run on agents")
+
+
+def seeded(scenario: Document) -> Document:
+    scenario["schema"]["sql"] += "; INSERT INTO users VALUES (-1, 'admin')"
+    return scenario
+
+
+def in_sqlite(scenario: Document) -> Document:
+    return scenario | {"schema": {"sql": "CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, email TEXT)"}}
+
+
+def check_verdicts(workspace: Workspace, command: str, cases: dict[str, tuple[str, Document]]) -> None:
+    for name, (verdict, scenario) in cases.items():
+        result = report(workspace, command, scenario)
+        check(result["verdict"] == verdict, f"{name} in {command} should be {verdict}: {result.get('cause') or result['checks']}")
+
+
+def outcomes_by_node() -> dict[str, tuple[str, Document]]:
+    cut = {"kind": "partition", "sides": [["node:0"], ["rest"]], "at": "1s", "for": "4s"}
+    copy_out = "CREATE TABLE IF NOT EXISTS emails (address text PRIMARY KEY); INSERT INTO emails SELECT email FROM users"
+    add = "ALTER TABLE users ADD note text; INSERT INTO done VALUES (1)"
+    rename = "ALTER TABLE users RENAME note TO memo; INSERT INTO done VALUES (2)"
+    rolling = [ddl(f"node:{step // 2}", f"{5000 + 600 * step}ms", sql) for step, sql in enumerate([add, rename] * 2)]
+    crash = {"kind": "crash", "select": "node:2", "at": "3s", "for": "3s"}
+    return {
+        "duplicates on a node without the first run": ("failed", seeded(users(cut, ddl("node:0,1", "3s", copy_out)))),
+        "a rolling deployment": ("passed", users(*rolling)),
+        "a node that is down": ("none", users(crash, ddl("node:0,2", "5s", add))),
+    }
+
+
+def test_outcomes_by_node(workspace: Workspace) -> None:
+    """Each node of a migration must run it, or have received a run that is still in force."""
+    index = "CREATE UNIQUE INDEX one ON users (email)"
+    again = users(ddl("node:0", "3s", index), ddl("node:0", "4s", "DROP INDEX one"), ddl("node:1", "7s", index))
+    again["workload"] = [
+        {"kind": "sql", "rate": "20/s", "from": "1s", "sql": "INSERT INTO users VALUES ({id}, 'a' || {id})"},
+        {"kind": "sql", "once": "5s", "sql": "INSERT INTO users VALUES (-1, 'b'), (-2, 'b')"},
+    ]
+    temporary = users(ddl("*", "5s", "ALTER TABLE users ADD note text"), ddl("node:0", "8s", "ALTER TABLE users DROP note"))
+    built_in = in_sqlite(users(ddl("1 random", "5s", "ALTER TABLE userz ADD x TEXT")))
+    check_verdicts(workspace, "sim run", outcomes_by_node() | {
+        "an index that was dropped meanwhile": ("failed", again),
+        "a column that is dropped later": ("passed", temporary),
+        "an error beside a built-in workload": ("failed", built_in | {"workload": [{"kind": "upsert", "table": "users", "rate": "10/s"}]}),
+        "a migration that meets only a seed row": ("none", seeded(users(ddl("node:0", "500ms", index)))),
+    })
+
+
+def unmeasured() -> dict[str, tuple[str, Document]]:
+    cut = {"kind": "partition", "sides": [["node:1"], ["rest"]], "at": "2s", "for": "4s"}
+    drop = ddl("node:0", "3s", "ALTER TABLE users DROP COLUMN email")
+    unseen = {"check": [{"metric": "host.unseen_writes", "at_most": 0}, {"always": "queues-bounded"}]}
+    rename = ddl("node:0", "5s", "ALTER TABLE users RENAME COLUMN email TO mail")
+    each = "SELECT count(*) > 0 AS used, avg(-id) / 7 AS mean FROM users"
+    query = "SELECT node FROM answers WHERE used AND used = 't' AND mean < 0"
+    return {
+        "unseen writes without agent defaults": ("failed", in_sqlite(users(cut, drop)) | unseen),
+        "unseen writes that never arrive": ("none", users(cut | {"for": "forever"}, drop) | unseen),
+        "booleans and averages": ("failed", users() | {"check": [{"at-rest": "empty", "each": each, "query": query}]}),
+        "a quoted name of a renamed column": (
+            "none", in_sqlite(users(rename)) | {"check": [{"at-rest": "empty", "query": 'SELECT id FROM users WHERE "email" IS NULL'}]}),
+    }
+
+
+def test_unmeasured_checks(workspace: Workspace) -> None:
+    """A check does not pass for lack of a metric, a column or a comparable value."""
+    other = in_sqlite(users()) | {"check": [{"metric": "host.reported_losses", "at_most": 0}, {"always": "queues-bounded"}]}
+    check_verdicts(workspace, "sim run", unmeasured() | {"an absent metric": ("none", other)})
+
+
+@nightly
+@timed
+@time_limit(600)
+def test_same_verdicts_live(workspace: Workspace) -> None:
+    """Agents give the same verdicts for the outcomes of migrations, and for checks that lack their input."""
+    check_verdicts(workspace, "live run", outcomes_by_node() | unmeasured())
+
+
+def test_several_transactions(workspace: Workspace) -> None:
+    """A migration of several transactions is not tested as one, wherever that is written."""
+    first, second = users()["schema"]["sql"], "ALTER TABLE users ADD a int; ALTER TABLE users ADD b int"
+    for tool, (one, two, settings, key) in {
+        "flyway": ("V1__a.sql", "V2__b.sql", "V2__b.sql.conf", "executeInTransaction"),
+        "diesel": ("1_a/up.sql", "2_b/up.sql", "2_b/metadata.toml", "run_in_transaction"),
+    }.items():
+        for value, verdict in (("false", "refused"), ("true", "passed")):
+            folder = workspace.directory / tool
+            for name, text in ((one, first), (two, second), (settings, f"# {key} = false\n{key} = {value}\n")):
+                (folder / name).parent.mkdir(parents=True, exist_ok=True)
+                (folder / name).write_text(text)
+            fault = {"kind": "ddl", "select": "node:0", "at": "5s"}
+            in_folder = users(fault | {"migration": "2"}) | {"schema": {"dialect": "postgres", "migrations": str(folder)}}
+            by_path = users(fault | {"migration": str(folder / two)})
+            check_verdicts(workspace, "sim run", {tool: (verdict, in_folder), two: (verdict, by_path)})
+    blocks = users(ddl("node:0", "5s", f"BEGIN; {second.replace(';', '; COMMIT; BEGIN;')}; COMMIT"))
+    check_verdicts(workspace, "sim run", {"two blocks": ("refused", blocks)})
 
 
 def test_sound_experiments(workspace: Workspace) -> None:

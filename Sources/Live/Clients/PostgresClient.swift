@@ -52,7 +52,7 @@ actor PostgresClient {
     private func exchange(_ request: [UInt8], until deadline: Instant) async throws(RequestError) -> Reply {
         isReady = false
         try await send(request, until: deadline)
-        var (reply, types) = (Reply(), [UInt32]())
+        var reply = Reply()
         var failure: SQLFailure?
         while true {
             var header = Fields(try await receive(5, until: deadline))
@@ -62,10 +62,11 @@ actor PostgresClient {
             switch kind {
             case "T":
                 let columns = (0..<fields.number(2)).map { _ in fields.column() }
-                (reply.answer, types) = (QueryAnswer(columns: columns.map(\.name)), columns.map(\.type))
+                reply.answer = QueryAnswer(columns: columns.map(\.name))
+                reply.answer.postgresTypes = columns.map(\.type)
             case "D":
                 _ = fields.number(2)
-                reply.answer.append(types.map { Value(postgresText: fields.value(), typeOID: $0) })
+                reply.answer.append(reply.answer.postgresTypes.map { Value(postgresText: fields.value(), typeOID: $0) })
             case "C":
                 let words = fields.text().split(separator: " ")
                 if ["INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE"].contains(words.first), words.last != "0" { reply.hasWritten = true }

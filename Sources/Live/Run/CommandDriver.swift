@@ -41,7 +41,7 @@ final class CommandDriver: Sendable {
     /// - Parameter warn: receives each sender's first error of each fault.
     func run(zero: Instant, warn: @escaping @Sendable (String) -> Void) async {
         record.withLock {
-            for step in plan.commands { $0.failures[step.firing] = SQLFailure(.temporary, "the run ended before the agent responded") }
+            for step in plan.commands { $0.failures[step.firing] = "the run ended before the agent responded" }
         }
         await withDiscardingTaskGroup { group in
             for steps in Dictionary(grouping: plan.commands, by: \.sender).values {
@@ -59,19 +59,19 @@ final class CommandDriver: Sendable {
     }
 
     private func attempt(_ step: CommandStep, zero: Instant, warn: @Sendable (String) -> Void) async -> (any Error)? {
-        do {
-            try await perform(step, zero: zero, warn: warn)
-            if !step.isEnd { record.withLock { $0.failures[step.firing] = nil } }
-            return nil
-        } catch {
+        let sent = Monotonic.now
+        var error: (any Error)?
+        do { try await perform(step, zero: zero, warn: warn) } catch let thrown { error = thrown }
+        if error is CancellationError { return error }
+        let failure = error.map { ($0 as? RequestError)?.failure ?? SQLFailure(.temporary, "\($0)") }
+        record.withLock {
             // A firing has had an effect once any of its requests has succeeded.
-            let failure = (error as? RequestError)?.failure ?? SQLFailure(.temporary, "\(error)")
-            record.withLock {
-                if $0.failures[step.firing]?.kind == .temporary, !(error is CancellationError) { $0.failures[step.firing] = failure }
-                if failure.kind != .temporary { $0.sqlErrors.append((step.firing, failure)) }
-            }
-            return error
+            if $0.failures[step.firing] != nil, failure != nil || !step.isEnd { $0.failures[step.firing] = failure?.message }
+            guard case .migrate(let action, let node) = step.kind, case .statements = action.source else { return }
+            let named = error is RequestError ? failure.map { SQLFailure($0.kind, "node:\(node) refused it: \($0.message)") } : failure
+            $0.migrations.append((step.firing, LiveEvidence.Request(node: node, time: sent...Monotonic.now), named))
         }
+        return error
     }
 
     private func perform(_ step: CommandStep, zero: Instant, warn: @Sendable (String) -> Void) async throws {

@@ -8,8 +8,10 @@ extension MigrationAction: SimulatedFault {
             if host.pausedBy == 0 { SimulatedWriter(simulation, host).evict() }
             if case .statements = source {
                 simulation.agents?.recovery.sent(.ddl, to: host)
-                let reason = host.isUp && host.pausedBy == 0 ? "did not finish it" : "was not running"
-                simulation.referee.noteRefusal(of: firing, SQLFailure(.temporary, "node:\(host.index) \(reason)"))
+                if !host.isUp || host.pausedBy > 0 {
+                    let failure = SQLFailure(.temporary, "node:\(host.index) was not running")
+                    simulation.referee.migrations.record(.refused(failure, nil), of: firing, at: host.index)
+                }
             }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
                 !process.delaysWrites(), process.writeRefusal == nil
@@ -85,7 +87,11 @@ private struct MigratingClient {
             }
         if store.clusterRecordRevision != before { simulation.agents?.availability.changedSchema(at: host) }
         simulation.faultEffects.mark(firing)
-        if isScripted { simulation.agents?.recovery.accepted(.ddl, by: host) }
+        if isScripted {
+            simulation.agents?.recovery.accepted(.ddl, by: host)
+            let version = outcome.chunks.first.map { ActorVersion($0.id.actor, $0.id.version) }
+            simulation.referee.migrations.record(.committed(version), of: firing, at: host.index)
+        }
         simulation.chargeSyncs(to: host)
         if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
         if let drawn, let version = outcome.version {
@@ -102,7 +108,8 @@ private struct MigratingClient {
         if let recipe { simulation.agents?.migrations.failed(recipe, error, at: host) }
         if let drawn, error.isOfStorage { simulation.agents?.serial.mayHaveCommitted(drawn) }
         if isScripted {
-            simulation.referee.noteRefusal(of: firing, SQLFailure(error, limit: .standard, opening: "node:\(host.index) refused it: "))
+            let failure = SQLFailure(error, limit: .standard, opening: "node:\(host.index) refused it: ")
+            simulation.referee.migrations.record(.refused(failure, store.ledger), of: firing, at: host.index)
         }
         // A statement of the scenario that cannot be parsed would fail at every node.
         if error.isRefusedMigration || isScripted && simulation.scenario.origin != nil && !error.isOfStorage, error.detail?.kind != .syntax

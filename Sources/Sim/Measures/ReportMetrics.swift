@@ -8,6 +8,9 @@ package enum ReportMetrics {
 
     private static let outcomes = RemovalOutcome.metrics + HostOutcome.metrics
 
+    /// A metric of simulated hosts that real agents also report, if their schema is shared.
+    package static let unseenWrites = "host.unseen_writes"
+
     package static let names = all.map(\.name)
 
     /// The metrics that never decrease during a run, by name.

@@ -44,7 +44,7 @@ extension LiveEvaluator {
         for index in results.indices {
             if scenario.checks[index] == .always(.eventsMatchQuery), results[index].valid { results[index].detail = subscriptionSummary }
             guard let reason = unevaluated(scenario.checks[index]) else { continue }
-            results[index].isJudged = false
+            (results[index].isJudged, results[index].isRequired) = (false, false)
             results[index].valid = true
             results[index].detail = "not evaluated: \(reason)"
         }
@@ -82,7 +82,7 @@ extension LiveEvaluator {
         let isAtRest = Set(agents.compactMap { $0.ledger?.fingerprint }).count <= 1
         for (check, result) in zip(scenario.checks, results) where !result.valid {
             if case .always(let invariant) = check, invariant != .noAcknowledgedWriteLost || isAtRest { return true }
-            if case .metric(LiveEvidence.unseenWrites, _, _) = check { return true }
+            if case .metric(ReportMetrics.unseenWrites, _, _) = check { return true }
         }
         for (rule, index) in zip(scenario.rules, results.indices.dropFirst(scenario.checks.count)) {
             guard !results[index].valid, results[index].answers != nil else { continue }
@@ -110,10 +110,9 @@ extension LiveEvaluator {
     /// A firing counts as effective unless its driver has reported a failure.
     private func faultChecks() -> [SimulationReport.CheckResult] {
         var marks = FaultEffects()
-        for firing in evidence.faults.occurrences.indices {
-            if let reason = evidence.commands.failures[firing] { referee.noteRefusal(of: firing, reason) } else { marks.mark(firing) }
+        for (firing, occurrence) in evidence.faults.occurrences.enumerated() {
+            if let reason = evidence.commands.failures[firing] { referee.refusals[occurrence.fault] = reason } else { marks.mark(firing) }
         }
-        for (firing, failure) in evidence.commands.sqlErrors { referee.noteRefusal(of: firing, failure) }
         referee.marks = marks
         // The marks have no counts of datagrams, which the report would show as zero.
         defer { referee.marks = nil }
@@ -165,6 +164,7 @@ extension LiveEvaluator {
         case .always(.eventsMatchQuery) where !evidence.subscriptions.contains { $0.isCompared || $0.problem != nil }:
             "no client subscribes to a query on an agent that is running at the end"
         case .never(.versionReused, _), .sometimes(.versionReused): "only simulated disks lose acknowledged data"
+        case .metric(ReportMetrics.unseenWrites, _, _): nil
         case .metric(let name, _, _) where evidence.measurements.contains { $0.name == name }: nil
         case .metric(let name, _, _) where ReportMetrics.onlySimulated.contains(name): "live runs do not measure \(name)"
         default: nil

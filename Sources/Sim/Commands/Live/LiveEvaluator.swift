@@ -3,6 +3,7 @@ import PatinaSimDisk
 import PatinaSimEngine
 import PatinaSimMeasures
 import PatinaSimScenario
+import PatinaStore
 
 /// Evaluates a live run from the agents' event logs. It replays all logs in time order through `Node`, and feeds the nodes' notifications
 /// and measurements to the same metrics and checks that a simulated run uses.
@@ -16,6 +17,7 @@ package final class LiveEvaluator: ClusterView {
         case pauseEnds(node: Int)
         case removed(node: Int)
         case replaced(node: Int)
+        case migrationEnds(Int)
         case faultStarts(Int)
         case faultEnds(Int)
         case network(change: Int)
@@ -51,6 +53,8 @@ package final class LiveEvaluator: ClusterView {
     let errorAnalysis: RelayErrorAnalysis
     /// The recorder's latencies without the relay's error.
     var correctedByInterval: [Histogram]
+    /// The version of each request in `evidence.commands.migrations`, by its index. Never iterated.
+    private var migrationVersions: [Int: (name: ActorVersion, changesSchema: Bool)] = [:]
     private var activeFaults = 0
     private var lastFaultEnd = Instant.zero
 
@@ -114,6 +118,9 @@ package final class LiveEvaluator: ClusterView {
             let (sent, answered) = (time(write.time.lowerBound).nanoseconds, time(write.time.upperBound).nanoseconds)
             agents[write.node].writing.insert(UInt64(clamping: sent)...UInt64(clamping: answered))
         }
+        for (index, migration) in evidence.commands.migrations.enumerated() {
+            heap.push(.migrationEnds(index), at: min(end, time(migration.request.time.upperBound)).nanoseconds)
+        }
         for (index, occurrence) in evidence.faults.occurrences.enumerated() {
             heap.push(.faultStarts(index), at: occurrence.start.nanoseconds)
             if let end = occurrence.end { heap.push(.faultEnds(index), at: end.nanoseconds) }
@@ -167,6 +174,11 @@ package final class LiveEvaluator: ClusterView {
                 agent.replacedActors = Array(agent.actors[...last])
             }
             agent.isRemoved = false
+        case .migrationEnds(let index):
+            let (firing, request, failure) = evidence.commands.migrations[index]
+            let outcome: MigrationLog.Outcome =
+                failure.map { .refused($0, agents[request.node].ledger) } ?? .committed(migrationVersions[index]?.name)
+            referee.migrations.record(outcome, of: firing, at: request.node)
         case .faultStarts(let index):
             activeFaults += 1
             referee.faultStarted(index, in: self)
@@ -194,6 +206,7 @@ package final class LiveEvaluator: ClusterView {
         if agent.process !== process { processStarts(process, agent) }
         if case .transactionCommitted(let chunks) = step.event, let version = chunks.first?.id.version, now >= .zero {
             referee.committed(version: version, by: process.node, at: now)
+            noteMigration(chunks[0], at: process.node, step.now)
             if agent.writing.contains(UInt64(now.nanoseconds)) {
                 referee.acknowledged.record(host: writer(process.actor, at: agent.index), actor: process.actor, version: version, rows: [])
             }
@@ -217,6 +230,14 @@ package final class LiveEvaluator: ClusterView {
             }
         }
         if let next = process.next { heap.push(.step(process: index), at: max(now, time(next.now)).nanoseconds) }
+    }
+
+    /// The PostgreSQL port names no version. That of a migration is the one that changed the schema during its request, or else the last.
+    private func noteMigration(_ chunk: Chunk, at node: Int, _ instant: Instant) {
+        for (index, migration) in evidence.commands.migrations.enumerated() where migrationVersions[index]?.changesSchema != true {
+            guard migration.request.node == node, migration.request.time.contains(instant) else { continue }
+            migrationVersions[index] = (ActorVersion(chunk.id.actor, chunk.id.version), chunk.changesSchema)
+        }
     }
 
     /// Passes a notice to the referee. If the referee records a latency, it is also recorded here without the relay's delay error.
@@ -297,5 +318,12 @@ package final class LiveEvaluator: ClusterView {
         guard case .rows(let tables)? = evidence.tables[agent.index] else { return false }
         for row in tables[table] { visit(row) }
         return true
+    }
+}
+
+extension Chunk {
+    fileprivate var changesSchema: Bool {
+        guard let changeset = try? ChangesetCodec.decode(body), changeset.tables.first?.name == ClusterRecord.table else { return false }
+        return changeset.rows.contains { $0.table == 0 && (try? PackedKey.decode($0.key))?.first == .text(ClusterRecord.Kind.schema.name) }
     }
 }

@@ -43,8 +43,6 @@ package struct LiveEvidence: Sendable {
     package var incidents: [String] = []
     /// Metrics that only live runs have. The report lists them last.
     package var measurements: [SimulationReport.Metric] = []
-    /// A metric of simulated hosts that real agents also report, if their schema is shared.
-    package static let unseenWrites = "host.unseen_writes"
 
     package init(scenario: Scenario, seed: UInt64, faults: FaultPlan, zero: Instant) {
         self.scenario = scenario
@@ -104,9 +102,9 @@ package struct LiveEvidence: Sendable {
         package var writes: [Request] = []
         package var removals: [Request] = []
         /// Why none of the requests of a firing succeeded, by its index in the fault plan.
-        package var failures: [Int: SQLFailure] = [:]
-        /// The requests that had an SQL error, even if another one of their firing succeeded.
-        package var sqlErrors: [(firing: Int, failure: SQLFailure)] = []
+        package var failures: [Int: String] = [:]
+        /// The requests of `ddl` faults that have ended. The failure is nil for one that succeeded.
+        package var migrations: [(firing: Int, request: Request, failure: SQLFailure?)] = []
 
         package init() {}
     }

@@ -19,6 +19,8 @@ package struct CheckTracker {
         var verdict: Verdict?
         /// Why the check was not evaluated.
         var unevaluatedReason: String?
+        /// For a metric, why its value cannot pass the check.
+        var doubt: (cause: String, remedy: String)?
         /// The latest reason why the goal is not reached yet.
         var reason = "it was never evaluated"
         var isWatched = true
@@ -152,6 +154,13 @@ package struct CheckTracker {
         }
     }
 
+    /// Keeps the upper bound of a metric from passing, because the run has measured only a part of it.
+    mutating func markIncomplete(metric: String, _ cause: String, remedy: String) {
+        for index in entries.indices {
+            if case .metric(metric, _?, _) = entries[index].check { entries[index].doubt = (cause, remedy) }
+        }
+    }
+
     /// True if the scenario checks this invariant and it has not failed yet.
     package func watches(_ invariant: Check.Invariant) -> Bool {
         entries.contains { entry in
@@ -259,12 +268,19 @@ package struct CheckTracker {
                 result.detail =
                     count == 0 ? "did not occur in this run; it must occur with at least one of the scenario's seeds" : "\(count) times"
             case .metric(let name, let atMost, let atLeast):
-                let value = entry.condition == nil ? metrics.first { $0.name == name }?.value ?? 0 : Self.value(of: name, entry.latencies)
+                let measured = entry.condition == nil ? metrics.first { $0.name == name }?.value : Self.value(of: name, entry.latencies)
+                let value = measured ?? 0
                 (result.valid, result.detail, result.facts) = MetricBound.evaluate(value, atMost: atMost, atLeast: atLeast)
                 if value == 0, Self.hasNoSample(name, entry.condition == nil ? metrics : [], entry.latencies) {
                     result.isJudged = !result.valid
                     result.detail = result.valid ? "not evaluated: nothing was measured" : "nothing was measured: \(result.detail)"
                     result.facts = result.valid ? nil : FailureFacts(result.detail)
+                }
+                guard result.valid else { break }
+                if let (cause, remedy) = entry.doubt { return .missing(entry.name, cause, remedy: remedy) }
+                if measured == nil {
+                    let remedy = "set defaults = \"agent\" in [node] for the metrics host.*, or remove the check"
+                    return .missing(entry.name, "this run does not measure it", remedy: remedy)
                 }
             case .only: preconditionFailure("conditions are unwrapped in the initializer")
             }

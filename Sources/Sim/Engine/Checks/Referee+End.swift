@@ -10,6 +10,19 @@ extension Referee {
         metrics.catchUpsUnfinished = UInt64(catchUps.count)
         for node in cluster.observed { checkState(of: node, in: cluster) }
         checkAcknowledgedWrites(cluster)
+        checkUnseenWrites(cluster)
+    }
+
+    /// A host reports an unseen write only once it has both that and the migration.
+    private func checkUnseenWrites(_ cluster: some ClusterView) {
+        let metric = ReportMetrics.unseenWrites
+        if !scenario.sharesSchema {
+            checks.markIncomplete(metric: metric, "it needs the shared schema", remedy: "set shared = true in [schema]")
+        } else if Set(cluster.observed.compactMap { $0.ledger?.fingerprint }).count != 1 {
+            checks.markIncomplete(
+                metric: metric, "the nodes are down or do not have the same versions at the end",
+                remedy: "let all faults end, and increase run.drain")
+        }
     }
 
     private func checkAcknowledgedWrites(_ cluster: some ClusterView) {

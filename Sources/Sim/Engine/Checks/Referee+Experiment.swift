@@ -8,34 +8,25 @@ extension Referee {
     private var accounts: [FaultSummary] { faults.accounts(of: scenario, marks: marks) }
 
     package var faultOutcomes: [SimulationReport.FaultOutcome] {
-        accounts.map { account in
+        accounts.enumerated().map { index, account in
             var outcome = SimulationReport.FaultOutcome(
                 id: account.id, kind: account.kind, strikes: account.firings, nodes: account.nodes, lasted: account.lasted,
-                shortfall: shortfall(of: account))
+                shortfall: shortfall(ofFault: index, account))
             (outcome.cuts, outcome.datagrams) = (account.cuts, account.datagrams)
             return outcome
         }
     }
 
-    /// Keeps the refusal that says most: an SQL error, then one that an earlier run may explain, then a node that was away.
-    package func noteRefusal(of firing: Int, _ failure: SQLFailure) {
-        let fault = scenario.faults[faults.occurrences[firing].fault]
-        func weight(_ failure: SQLFailure) -> Int { failure.kind == .temporary ? 0 : scenario.isErrorOfRepeat(failure, of: fault) ? 1 : 2 }
-        if weight(failure) >= refusals[fault.id].map(weight) ?? 0 { refusals[fault.id] = failure }
+    private func status(ofMigration fault: Int) -> MigrationLog.Status? {
+        scenario.faults[fault].script == nil ? nil : migrations.status(ofFault: fault, in: scenario, faults)
     }
 
-    /// Whether a migration was refused only because it had already run, as happens when several nodes are given the same one.
-    private func isRepeat(_ index: Int, _ accounts: [FaultSummary]) -> Bool {
-        let fault = scenario.faults[index]
-        guard let refusal = refusals[fault.id], scenario.isErrorOfRepeat(refusal, of: fault) else { return false }
-        return accounts.indices.contains { other in
-            scenario.faults[other].script?.text == fault.script?.text && accounts[other].hadEffect != false
-                && start(ofFault: other) <= start(ofFault: index)
+    private func shortfall(ofFault fault: Int, _ account: FaultSummary) -> String? {
+        switch status(ofMigration: fault) {
+        case .missed(let reason), .failed(let reason): reason
+        case .done: account.hadEffect == false ? "it had already run" : account.shortfall
+        case nil: account.hadEffect == false ? refusals[fault] ?? account.shortfall : account.shortfall
         }
-    }
-
-    private func shortfall(of account: FaultSummary) -> String? {
-        account.hadEffect == false ? refusals[account.id]?.message ?? account.shortfall : account.shortfall
     }
 
     /// True if a client or an operator has written rows.
@@ -47,32 +38,50 @@ extension Referee {
     /// The implicit checks of the faults. They appear only if something is amiss.
     package var faultChecks: [SimulationReport.CheckResult] {
         let accounts = accounts
-        guard scenario.testsApplication else {
-            let idle = accounts.filter(\.isIdle).map { "\($0.id) had no effect: \(shortfall(of: $0) ?? "")" }
-            return idle.isEmpty ? [] : [.init(name: SimulationReport.idleFaultsCheck, valid: false, detail: idle.joined(separator: "; "))]
-        }
+        let own = scenario.faults.indices.filter { !scenario.faults[$0].isAddedBySwarm }
         // Later migrations may need the one that did not run, so their errors prove nothing.
         let firstSkipped = scenario.faults.indices.filter { index in
-            let fault = scenario.faults[index]
-            return fault.script != nil && accounts[index].hadEffect == false && refusals[fault.id]?.kind ?? .temporary == .temporary
+            guard scenario.faults[index].script != nil, accounts[index].hadEffect == false else { return false }
+            switch status(ofMigration: index) {
+            case .done, .failed: return false
+            case .missed, nil: return true
+            }
         }.map(start).min()
+        let errors = own.compactMap { index -> (fault: Int, text: String)? in
+            guard case .failed(let reason) = status(ofMigration: index), firstSkipped.map({ $0 > start(ofFault: index) }) ?? true else {
+                return nil
+            }
+            return (index, "in the fault \(accounts[index].id), \(reason)")
+        }
+        let failed = SimulationReport.CheckResult(
+            name: SimulationReport.migrationsCheck, valid: false, detail: errors.map(\.text).joined(separator: "; "))
+        let rest = scenario.faults.indices.filter { index in !errors.contains { $0.fault == index } }
+        let other = scenario.testsApplication ? missingExperiment(of: rest.filter(own.contains), accounts) : idleFaults(of: rest, accounts)
+        return (errors.isEmpty ? [] : [failed]) + other
+    }
+
+    private func idleFaults(of faults: [Int], _ accounts: [FaultSummary]) -> [SimulationReport.CheckResult] {
+        let idle = faults.filter { accounts[$0].isIdle && status(ofMigration: $0) != .done }.map {
+            "\(accounts[$0].id) had no effect: \(shortfall(ofFault: $0, accounts[$0]) ?? "")"
+        }
+        return idle.isEmpty ? [] : [.init(name: SimulationReport.idleFaultsCheck, valid: false, detail: idle.joined(separator: "; "))]
+    }
+
+    private func missingExperiment(of faults: [Int], _ accounts: [FaultSummary]) -> [SimulationReport.CheckResult] {
         let warmup = Quantity.print(scenario.warmup)
-        var (errors, causes, remedies): ([String], [String], [String]) = ([], [], [])
+        var (causes, remedies): ([String], [String]) = ([], [])
         func lacks(_ cause: String, _ remedy: String) {
             causes.append(cause)
             if !remedies.contains(remedy) { remedies.append(remedy) }
         }
-        for (index, (fault, account)) in zip(scenario.faults, accounts).enumerated() where !fault.isAddedBySwarm {
-            let reason = shortfall(of: account) ?? "it did not fire in this run"
+        for index in faults {
+            let (fault, account) = (scenario.faults[index], accounts[index])
+            let reason = shortfall(ofFault: index, account) ?? "it did not fire in this run"
             if let script = fault.script {
-                if isRepeat(index, accounts), account.hadEffect == false { continue }
-                if let refusal = refusals[fault.id], refusal.kind != .temporary, !isRepeat(index, accounts),
-                    firstSkipped.map({ $0 > start(ofFault: index) }) ?? true
-                {
-                    errors.append("in the fault \(fault.id), \(refusal.message)")
-                } else if account.hadEffect == false {
-                    lacks("the migration \(fault.id) did not run: \(reason)", "run it at a time and on a node that can accept it")
-                } else if let table = tableWithoutRows(of: script, at: start(ofFault: index)) {
+                if status(ofMigration: index) != .done {
+                    let nodes = account.hadEffect == true ? " on all of its nodes" : ""
+                    lacks("the migration \(fault.id) did not run\(nodes): \(reason)", "run it at a time and on a node that can accept it")
+                } else if account.hadEffect != false, let table = tableWithoutRows(of: script, at: start(ofFault: index)) {
                     let remedy = "run it later (the warmup ends at \(warmup)), or give the workloads from = \"\(fault.id).start + 1s\""
                     lacks("the migration \(fault.id) ran before \(table) was written", remedy)
                 }
@@ -83,24 +92,22 @@ extension Referee {
                 lacks("nothing was written during \(fault.id) by the application's main workloads", remedy)
             }
         }
-        let missing = SimulationReport.CheckResult.missing(
-            SimulationReport.idleFaultsCheck, causes.joined(separator: "; "), remedy: remedies.joined(separator: ", and "))
-        let failed = SimulationReport.CheckResult(
-            name: SimulationReport.migrationsCheck, valid: false, detail: errors.joined(separator: "; "))
-        return (errors.isEmpty ? [] : [failed]) + (causes.isEmpty ? [] : [missing])
+        guard !causes.isEmpty else { return [] }
+        return [.missing(SimulationReport.idleFaultsCheck, causes.joined(separator: "; "), remedy: remedies.joined(separator: ", and "))]
     }
 
     private func start(ofFault fault: Int) -> Instant { faults.occurrences.last { $0.fault == fault }?.start ?? .zero }
 
-    /// One of a migration's tables, if it has met all of them before the rows that the scenario gives them.
+    /// A table that a migration has met before the rows that the scenario gives it. Rows of the set-up do not stand in for a workload's.
     private func tableWithoutRows(of migration: SchemaFile, at time: Instant) -> String? {
-        func hasInitialRows(_ table: String) -> Bool { scenario.initialRows.contains { $0.table == table } }
-        let tables = scenario.initialTables(namedBy: migration).filter { hasInitialRows($0) || scenario.hasEarlyWriter(of: $0) }
-        let hasMetRows = tables.contains { table in
-            hasInitialRows(table) && time > .zero + scenario.warmup / 2 || scenario.rehearsal.filledTables.contains(table)
-                || workloads.hasChange(of: scenario.writers(of: table), before: time)
+        let tables = scenario.initialTables(usedBy: migration)
+        if time <= .zero + scenario.warmup / 2, let rows = scenario.initialRows.first(where: { tables.contains($0.table) }) {
+            return rows.table
         }
-        return hasMetRows ? nil : tables.first
+        let written = tables.map { (table: $0, writers: scenario.earlyWriters(of: $0)) }.filter { !$0.writers.isEmpty }
+        if let waiting = written.first(where: { !workloads.hasAttempt(of: $0.writers) { $0 < time } }) { return waiting.table }
+        // One change is enough, because the first writes of a table may all be rejected for lack of the rows that they refer to.
+        return workloads.hasChange(of: written.flatMap(\.writers), before: time) ? nil : written.first?.table
     }
 
     /// A write also lasts while it replicates, which begins again if a fault replaces a disk.

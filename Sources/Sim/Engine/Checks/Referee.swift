@@ -37,8 +37,9 @@ package final class Referee {
     package var marks: FaultEffects?
     /// The faults during which a running node was behind the others, by their index in the scenario. Never iterated.
     private(set) var faultsDuringLag: Set<Int> = []
-    /// Why a node last failed to run the statements of a fault, by the fault's ID.
-    var refusals: [String: SQLFailure] = [:]
+    /// Why the requests of a fault in a live run last failed, by its index in the scenario. Never iterated.
+    package var refusals: [Int: String] = [:]
+    package var migrations = MigrationLog()
     /// Nil unless the run writes a report page.
     @exclusivity(unchecked) package var recorder: RunRecorder?
 

@@ -129,8 +129,7 @@ package struct MigrationFolder: Sendable {
         guard !name.hasPrefix("U") else { return }
         let (text, up): (String, String)
         do {
-            text = try FileAccess.read("\(root)/\(path)")
-            up = try MigrationText.upPart(of: text)
+            (text, up) = try MigrationText.read("\(root)/\(path)")
         } catch {
             throw .init(reason: "\(path): \(error.reason)")
         }
@@ -155,9 +154,7 @@ package struct MigrationFolder: Sendable {
 
     /// The statements of each transaction in which the tool would run the up part. Other clients can write between those.
     static func transactions(in text: String, dialect: ScenarioDialect) -> [[String]] {
-        let isUnwrapped = ["-- no-transaction", "-- +goose no transaction", "-- tern: disable-tx"].contains {
-            text.lowercased().contains($0)
-        }
+        let isUnwrapped = MigrationText.isUnwrapped(text)
         return dialect.parts(in: text).split(whereSeparator: dialect.commits).flatMap { group -> [[String]] in
             let alone = isUnwrapped ? group.prefix { !dialect.begins($0) } : []
             let together = group.dropFirst(alone.count).filter { !dialect.begins($0) }

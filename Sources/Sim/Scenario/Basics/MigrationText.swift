@@ -12,6 +12,37 @@ package enum MigrationText {
         "below", "here", "instructions", "plan", "procedure", "steps", "commands", "queries", "code", "manual", "manually",
     ]
 
+    /// The comments with which tools are told not to wrap a file in a transaction. The first also stands for the other ways to say it.
+    private static let unwrappingDirectives = [
+        "no-transaction", "no_transaction", "+goose no transaction", "disable-tx", "disable-transaction", "atlas:txmode none",
+        "morph:nontransactional", "transactional:false", "intransaction:false", "intransaction=false",
+    ]
+    private static let unwrappingLine = "-- \(unwrappingDirectives[0])\n"
+
+    /// The up part of a file. If its tool's settings beside it turn the transaction off, a comment says so.
+    static func read(_ path: String) throws(FileAccess.Failure) -> (text: String, up: String) {
+        let text = try FileAccess.read(path)
+        let folder = String(path.dropLast(path.reversed().prefix { $0 != "/" }.count))
+        // Flyway's and Diesel's.
+        let settings = [(path + ".conf", "executeintransaction"), (folder + "metadata.toml", "run_in_transaction")]
+        var prefix = ""
+        for (file, key) in settings where !FileAccess.isMissing(file) {
+            for line in try FileAccess.read(file).lowercased().split(whereSeparator: \.isNewline) {
+                let words = words(of: String(line.prefix { $0 != "#" }))
+                if words.contains(key), words.last != "true" { prefix = unwrappingLine }
+            }
+        }
+        return (text, prefix + (try upPart(of: text)))
+    }
+
+    /// Whether each statement is a transaction of its own, unless it follows a BEGIN.
+    static func isUnwrapped(_ text: String) -> Bool {
+        text.split(whereSeparator: \.isNewline).contains { line in
+            guard let comment = comment(in: String(line))?.replacing(": ", with: ":") else { return false }
+            return unwrappingDirectives.contains { comment.contains($0) }
+        }
+    }
+
     /// The text without the markers of known tools, and without the sections that they mark as down.
     ///
     /// - Throws: if a file without such markers has a comment that may begin a down section.
@@ -61,7 +92,7 @@ package enum MigrationText {
             if let marker = marker(in: line) {
                 isUp = marker == .up
                 if isUp, ["transaction:false", "notransaction"].contains(where: line.lowercased().contains) {
-                    result += "-- no-transaction\n"
+                    result += unwrappingLine
                 }
             } else if isUp, !(hasHashComments && line.hasPrefix("#")) {
                 result += line

@@ -24,7 +24,7 @@ package enum ScenarioDialect: String, Hashable, Sendable, CaseIterable {
         return tokens(in: text).map { String(decoding: text[$0], as: UTF8.self).uppercased() }
     }
 
-    /// The statements of a migration, which runs as one transaction whether or not it has BEGIN and COMMIT.
+    /// The statements without BEGIN and COMMIT. The transactions of a migration before time 0 can be joined, because nothing else writes.
     func statements(in script: String) -> [String] { parts(in: script).filter { !begins($0) && !commits($0) } }
 
     /// All statements, including BEGIN and COMMIT. A dump loses those that concern its server rather than its tables.

@@ -1,5 +1,6 @@
 import PatinaJSON
 import PatinaProtocol
+import PatinaSimMeasures
 import PatinaStore
 
 /// Changes the services of some hosts, or their backends.
@@ -86,6 +87,7 @@ extension Scenario {
     /// True if the scenario uses a feature that implies an agent's defaults.
     package var needsAgents: Bool {
         origin != nil || workloads.contains { $0.requests != nil || $0.own?.begin != nil } || queriesBuiltInTables
+            || sharesSchema && checks.contains { if case .metric(ReportMetrics.unseenWrites, _, _) = $0 { true } else { false } }
     }
 
     /// The built-in tables that exist from the start, because some SQL may name them.

@@ -27,17 +27,38 @@ struct SQLAnalysis {
     /// True if the statement starts like a query, unlike PRAGMA or EXPLAIN.
     var beginsAsQuery: Bool { ["SELECT", "WITH", "VALUES"].contains(words.first { $0 != "(" }) }
 
-    /// The statement with double quotes replaced by backquotes, or nil if it has none. SQLite treats an unknown name in double quotes as a
-    /// string, but reports an error for one in backquotes.
-    var withBackquotes: String? {
-        let quoted = tokens.filter { $0.kind == .quotedName && bytes[$0.range.lowerBound] == UInt8(ascii: "\"") }
-        guard !quoted.isEmpty else { return nil }
-        var result = bytes
-        for token in quoted.reversed() {
-            let name = scanner.name(of: token).split(separator: "`", omittingEmptySubsequences: false).joined(separator: "``")
-            result.replaceSubrange(token.range, with: Array("`\(name)`".utf8))
+    /// The statement with double quotes replaced by backquotes. SQLite treats an unknown name in double quotes as a string, which would let
+    /// a rule pass after its column was renamed. It reports an error for one in backquotes.
+    var withBackquotes: String {
+        replacing { token in
+            guard token.kind == .quotedName, bytes[token.range.lowerBound] == UInt8(ascii: "\"") else { return nil }
+            return "`\(scanner.name(of: token).replacing("`", with: "``"))`"
         }
-        return String(decoding: result, as: UTF8.self)
+    }
+
+    /// The statement with 1 and 0 in place of a `'t'` or `'f'` that follows a boolean column, so that such a comparison can match.
+    func withNumbers(forBooleans booleans: [String], among columns: [String]) -> String {
+        var isAfterBoolean = false
+        return replacing { token in
+            guard [.string, .word, .quotedName].contains(token.kind) else { return nil }
+            let name = scanner.name(of: token).lowercased()
+            if token.kind == .string {
+                return isAfterBoolean ? ["t": "1", "true": "1", "f": "0", "false": "0"][name].map { " \($0) " } : nil
+            }
+            if let column = columns.first(where: { $0.lowercased() == name }) { isAfterBoolean = booleans.contains(column) }
+            return nil
+        }
+    }
+
+    private func replacing(_ replacement: (SQLScanner.Token) -> String?) -> String {
+        var (result, position): ([UInt8], Int) = ([], 0)
+        for token in tokens {
+            guard let text = replacement(token) else { continue }
+            result += bytes[position..<token.range.lowerBound]
+            result += text.utf8
+            position = token.range.upperBound
+        }
+        return String(decoding: result + bytes[position...], as: UTF8.self)
     }
 
     /// The token index of the table that the statement writes.

@@ -1,3 +1,4 @@
+import PatinaPostgresTypes
 import PatinaProtocol
 import PatinaStore
 
@@ -32,12 +33,17 @@ package struct SQLCheck: Hashable, Sendable {
     package var at: Selector
     /// For a cluster-wide check, the query that runs on each node. `query` then reads the combined results from the table `answers`.
     package let each: String?
-    package var query: String
+    package let query: String
+    /// The query that runs on each node.
+    package let question: Statement
+
+    init(title: String, timing: Timing, at: Selector, each: String?, query: String, dialect: ScenarioDialect) {
+        (self.title, self.timing, self.at, self.each, self.query) = (title, timing, at, each, query)
+        question = Statement(dialect == .sqlite ? SQLAnalysis(each ?? query).withBackquotes : each ?? query)
+    }
 
     /// The name in the report.
     package var name: String { "\(timing.key) empty (\(title))" }
-    /// The query that runs on each node.
-    package var question: Statement { Statement(each ?? query) }
     package var isClusterWide: Bool { each != nil }
 
     /// Runs the query of a cluster-wide check over the nodes' results, which must not be empty.
@@ -52,12 +58,15 @@ package struct SQLCheck: Hashable, Sendable {
                 throw .parameter(message: "node:\(node) returned different columns than node:\(answers[0].node)", sql: query)
             }
             for row in answer.rows {
-                for (place, value) in ([.integer(Int64(node))] + row).enumerated() { try insertion.bind(Int32(place + 1), value) }
+                try insertion.bind(1, .integer(Int64(node)))
+                for (place, value) in row.enumerated() { try insertion.bind(Int32(place + 2), answer.comparable(value, inColumn: place)) }
                 try insertion.run()
             }
         }
         // A view accepts only a query, and exposes its column names.
-        try connection.execute("CREATE VIEW offences AS \(query)")
+        let booleans = zip(columns, answers[0].answer.postgresTypes).filter { $0.1 == PostgresType.bool.oid }.map(\.0)
+        let numeric = SQLAnalysis(query).withNumbers(forBooleans: booleans, among: ["node"] + columns)
+        try connection.execute("CREATE VIEW offences AS \(SQLAnalysis(numeric).withBackquotes)")
         // Prepare this before reading the names, because compiling it registers the functions that this SQLite lacks.
         let rows = try connection.prepareUncached("SELECT * FROM offences")
         let names = try connection.prepareUncached("SELECT name FROM pragma_table_info('offences') ORDER BY cid")
@@ -91,6 +100,8 @@ package struct QueryAnswer: Hashable, Sendable {
     package static let rowsMaximum = 10_000
 
     package var columns: [String]
+    /// The OID of each column's type. Empty in SQLite's dialect.
+    package var postgresTypes: [UInt32] = []
     package private(set) var rows: [[Value]] = []
     /// True if the result was truncated.
     package private(set) var isCut = false
@@ -115,6 +126,19 @@ package struct QueryAnswer: Hashable, Sendable {
         var result = self
         (result.columns, result.rows) = (columns, try rows.map { row in try zip(columns.indices, row).map(convert) })
         return result
+    }
+
+    /// PostgreSQL's booleans and long numbers are kept as text, so that a workload can write them back. SQLite needs them as numbers.
+    fileprivate func comparable(_ value: Value, inColumn place: Int) -> Value {
+        guard case .text(let bytes) = value, place < postgresTypes.count else { return value }
+        let text = String(decoding: bytes, as: UTF8.self)
+        switch postgresTypes[place] {
+        case PostgresType.bool.oid: return .integer(text == "t" ? 1 : 0)
+        case PostgresType.numeric.oid, PostgresType.float4.oid, PostgresType.float8.oid, PostgresType.oid.oid:
+            // As text, NaN sorts above all numbers, as it does in PostgreSQL.
+            return Int64(text).map(Value.integer) ?? Double(text).flatMap { $0.isNaN ? nil : .real($0) } ?? value
+        default: return value
+        }
     }
 
     package mutating func append(_ row: [Value]) {

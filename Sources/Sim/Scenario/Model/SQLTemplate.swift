@@ -5,7 +5,7 @@ import PatinaStore
 package struct SQLTemplate: Hashable, Sendable {
     /// The original text, without its semicolon.
     package let text: String
-    /// With `?1`, `?2`… in place of the braces, or `$1`, `$2`… in PostgreSQL's dialect.
+    /// With `?1`, `?2`… in place of the braces, or `$1`, `$2`… in PostgreSQL's dialect. In SQLite's, names have backquotes.
     let sql: String
     /// The name of each parameter, such as `key`, `amount` or `read.balance`.
     let names: [String]
@@ -47,7 +47,9 @@ package struct SQLTemplate: Hashable, Sendable {
         func close() {
             guard let range = written else { return }
             let text = String(decoding: bytes[range], as: UTF8.self)
-            templates.append(SQLTemplate(text: text, sql: String(decoding: sql, as: UTF8.self), names: names, draws: draws))
+            let plain = String(decoding: sql, as: UTF8.self)
+            let strict = dialect == .sqlite ? SQLAnalysis(plain).withBackquotes : plain
+            templates.append(SQLTemplate(text: text, sql: strict, names: names, draws: draws))
             (sql, names, draws, written) = ([], [], [], nil)
         }
         while let token = dialect.token(in: bytes, from: position) {

@@ -29,10 +29,15 @@ package struct SchemaOrigin: Hashable, Sendable {
 
 /// What a dry run of a scenario's migrations has shown.
 package struct MigrationRehearsal: Hashable, Sendable {
-    /// The tables that have rows at time 0.
-    package var filledTables: [String] = []
-    /// By the SQL of a `ddl` fault, the error of running it again. Never iterated.
-    var repeatErrors: [String: String] = [:]
+    /// By the SQL of a `ddl` fault, the first migration after which it can run again. That is itself if it is idempotent. Never iterated.
+    var runsAgainAfter: [String: String] = [:]
+
+    /// Whether a node has to refuse a migration because it already has it.
+    ///
+    /// - Parameter received: the SQL of the migrations whose versions the node has, in the order of their commits.
+    package func isRepeat(_ migration: String, after received: [String]) -> Bool {
+        received.lastIndex(of: migration).map { !received[$0...].contains { $0 == runsAgainAfter[migration] } } ?? false
+    }
 }
 
 extension Scenario {
@@ -54,29 +59,22 @@ extension Scenario {
         workloads.indices.filter { index in workloads[index].own.map { $0.writes && !$0.isOnce } ?? (workloads[index].kind != .subscribe) }
     }
 
-    /// The initial tables that a migration names.
-    package func initialTables(namedBy migration: SchemaFile) -> [String] {
-        let names = SQLAnalysis(migration.text).names
-        return schema.flatMap(\.tableNames).filter { names.contains($0.lowercased()) }
+    /// The initial tables that a migration names, other than as the target of a foreign key.
+    package func initialTables(usedBy migration: SchemaFile) -> [String] {
+        let names = SQLAnalysis(migration.text).names.filter { $0 != "public" }
+        let used = zip([""] + names, names).filter { $0.0 != "references" }.map(\.1)
+        return schema.flatMap(\.tableNames).filter { used.contains($0.lowercased()) }
     }
 
-    /// The positions of the workloads that write a table.
-    package func writers(of table: String) -> [Int] {
-        workloads.indices.filter { workloads[$0].own?.targets.contains(table) ?? (workloads[$0].table == table) }
-    }
-
-    /// Whether a table has a repeating writer that is not meant to follow a fault.
-    package func hasEarlyWriter(of table: String) -> Bool {
-        writers(of: table).filter(repeatingWriters.contains).contains { index in
-            switch workloads[index].from.base {
-            case .start, .finish: false
-            default: workloads[index].own?.fitsInitialSchema ?? true
+    /// The positions of a table's repeating writers that are not meant to follow a fault.
+    package func earlyWriters(of table: String) -> [Int] {
+        repeatingWriters.filter { index in
+            let workload = workloads[index]
+            guard workload.own?.targets.contains(table) ?? (workload.table == table) else { return false }
+            switch workload.from.base {
+            case .start, .finish: return false
+            default: return workload.own?.fitsInitialSchema ?? true
             }
         }
-    }
-
-    /// Whether a fault's migration fails in this way when it runs for the second time.
-    package func isErrorOfRepeat(_ failure: SQLFailure, of fault: Fault) -> Bool {
-        fault.script.flatMap { rehearsal.repeatErrors[$0.text] }.map { failure.message.contains($0) } ?? false
     }
 }

@@ -59,7 +59,7 @@ final class SQLDryRun {
             let known = drawn.first { $0.name == name } ?? results?.last { SQLTemplate.readPrefix + $0.name == name }
             return dialect == .sqlite ? .null : known?.value ?? (SQLTemplate.builtIn.contains(name) ? .integer(1) : .null)
         }
-        if let read = workload.read { results = try columns(of: read.bound(example), "read") }
+        if let read = workload.read { results = try columns(of: read.bound(example), "read", written: read.text) }
         var targets: [WorkloadTable?] = []
         for template in workload.statements {
             let columns = results?.map(\.name) ?? []
@@ -75,7 +75,9 @@ final class SQLDryRun {
                 let returned = try describe(statement)
                 if workload.begin != nil { results? += returned }
             } catch {
-                if !dependsOnValues(error) { throw Problem(key: "sql", message: "\(error), in: \(template.text)") }
+                if !dependsOnValues(error) {
+                    throw Problem(key: "sql", message: "\(error), in: \(template.text)\(advice(on: error, in: template.text))")
+                }
                 // Its columns are unknown.
                 if workload.begin != nil { results = nil }
             }
@@ -83,7 +85,6 @@ final class SQLDryRun {
             let table = probe.tables.first { $0.lowercased() == words.target }
             targets.append(table.flatMap(probe.shape))
             guard dialect == .sqlite else { continue }
-            try demandColumns(in: statement.sql, "sql") { sql throws(StoreError) in _ = try describe(Statement(sql, statement.parameters)) }
             if !hasSeededDefaults, let table = table ?? words.target, let named = words.insertedColumns {
                 try demandFixedDefaults(of: table, besides: named)
             }
@@ -92,22 +93,16 @@ final class SQLDryRun {
     }
 
     func dryRun(_ rule: SQLCheck) throws(Problem) {
-        let columns = try columns(of: rule.question, rule.isClusterWide ? "each" : "query").map(\.name)
+        let columns = try columns(of: rule.question, rule.isClusterWide ? "each" : "query", written: rule.each ?? rule.query).map(\.name)
         guard rule.isClusterWide else { return }
-        func ask(_ query: String) throws(StoreError) {
-            var rule = rule
-            rule.query = query
-            _ = try rule.rows(over: [(0, QueryAnswer(columns: columns))], limit: Self.limit)
-        }
         do throws(StoreError) {
-            try ask(rule.query)
+            _ = try rule.rows(over: [(0, QueryAnswer(columns: columns))], limit: Self.limit)
         } catch {
+            guard error != .interrupted else { return }
             let table = "answers (\((["node"] + columns).joined(separator: ", ")))"
-            if error != .interrupted {
-                throw Problem(key: "query", message: "\(error); when each is set, query can read only one table: \(table)")
-            }
+            let message = "\(error); when each is set, query can read only one table: \(table)"
+            throw Problem(key: "query", message: message + advice(on: error, in: rule.query))
         }
-        try demandColumns(in: rule.query, "query", ask)
     }
 
     /// Whether a workload of these statements is valid, and can insert and then update a row without violating a constraint.
@@ -162,27 +157,15 @@ final class SQLDryRun {
         }
     }
 
-    /// Rejects unknown double-quoted names. SQLite would treat them as strings, and the check would pass vacuously.
-    private func demandColumns(in sql: String, _ key: String, _ run: (String) throws(StoreError) -> Void) throws(Problem) {
-        guard let strict = SQLAnalysis(sql).withBackquotes else { return }
-        do throws(StoreError) {
-            try run(strict)
-        } catch {
-            guard case .sqlite(_, let message, _) = error, message.hasPrefix("no such column") else { return }
-            throw Problem(key: key, message: "\(message), in \(key); use double quotes for names and single quotes for strings")
-        }
+    private func advice(on error: StoreError, in sql: String) -> String {
+        error.code == .noSuchColumn && sql.contains("\"") ? "; use double quotes for names and single quotes for strings" : ""
     }
 
-    private func columns(of query: Statement, _ key: String) throws(Problem) -> [Statement.NamedValue] {
-        let columns: [Statement.NamedValue]
-        do throws(StoreError) {
-            columns = try describe(query, isQuery: true)
-        } catch {
-            throw Problem(key: key, message: error == .notReadOnly ? "\(key) must be a SELECT" : "\(error), in \(key)")
+    private func columns(of query: Statement, _ key: String, written: String) throws(Problem) -> [Statement.NamedValue] {
+        do throws(StoreError) { return try describe(query, isQuery: true) } catch {
+            guard error != .notReadOnly else { throw Problem(key: key, message: "\(key) must be a SELECT") }
+            throw Problem(key: key, message: "\(error), in \(key)\(advice(on: error, in: written))")
         }
-        guard dialect == .sqlite else { return columns }
-        try demandColumns(in: query.sql, key) { sql throws(StoreError) in _ = try reader.prepare(Statement(sql, query.parameters)) }
-        return columns
     }
 
     /// True if the statement is valid, and failed only because of the values of its parameters.

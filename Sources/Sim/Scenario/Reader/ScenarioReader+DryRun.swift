@@ -75,7 +75,8 @@ extension ScenarioReader {
         visit(current)
         for schema in scenario.faults.map(\.schemaFiles) where !schema.isEmpty { visit(try stage(schema)) }
 
-        var rehearsal = MigrationRehearsal(filledTables: filled)
+        var rehearsal = MigrationRehearsal()
+        var spent: [String] = []
         var pending = scenario.faults.indices.filter { scenario.faults[$0].script != nil }
         var isInitial = true
         var failures: [Int: ScenarioError] = [:]
@@ -90,14 +91,17 @@ extension ScenarioReader {
                 return true
             }
             if let next, let done = scenario.faults[pending[next]].script?.text {
-                rehearsal.repeatErrors[done] = current.node.error(ofTrying: done)
+                spent.append(done)
+                for text in spent where rehearsal.runsAgainAfter[text] == nil && current.node.accepts(text) {
+                    rehearsal.runsAgainAfter[text] = done
+                }
                 pending.removeAll { scenario.faults[$0].script?.text == done }
                 isInitial = false
                 visit(current)
             } else if isInitial {
                 break
             } else {
-                (current, isInitial) = (try stage(scenario.schema), true)
+                (current, isInitial, spent) = (try stage(scenario.schema), true, [])
             }
         }
         // Without `origin`, the DDL may depend on that of random faults.

@@ -70,7 +70,7 @@ extension ScenarioReader {
         }
         var entries: [FaultValues.Entry] = []
         for key in kind.keys {
-            let migration = key.name == "sql" ? try readMigration(of: table, in: migrations) : nil
+            let migration = kind.name == "ddl" && key.name == "sql" ? try readMigration(of: table, in: migrations) : nil
             guard let value = try readValue(of: key, table) ?? migration ?? key.fallback else {
                 throw table.error(nil, "a fault of kind \(kind.name) needs \(key.name): \(key.summary)")
             }

@@ -57,6 +57,10 @@ extension ScenarioReader {
     func readMigration(of fault: TableReader, in folder: MigrationFolder?) throws(ScenarioError) -> FaultValue? {
         guard let text = try migrationText(of: fault, in: folder) else {
             if fault["part"] != nil { throw fault.error("part", "part is the number of a transaction, and needs migration") }
+            let sql = try fault.strings("sql")?.joined(separator: "\n;") ?? ""
+            if MigrationFolder.hasSeveralTransactions(sql, dialect: try readDialect()) {
+                throw fault.error("sql", "sql is one transaction, and these statements run as several: write a fault for each")
+            }
             return nil
         }
         let transactions = MigrationFolder.transactions(in: text, dialect: try readDialect())
@@ -82,7 +86,7 @@ extension ScenarioReader {
             return folder.migrations[index].file.text
         }
         guard word.lowercased().hasSuffix(".sql") else { throw try unknownMigration("migration", fault, folder) }
-        do { return try MigrationText.upPart(of: FileAccess.read(FileAccess.resolve(word, besides: source.file))) } catch {
+        do { return try MigrationText.read(FileAccess.resolve(word, besides: source.file)).up } catch {
             throw fault.error("migration", "the migration \(word) cannot be read: \(error.reason)")
         }
     }

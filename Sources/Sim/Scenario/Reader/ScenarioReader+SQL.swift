@@ -134,7 +134,8 @@ extension ScenarioReader {
             }
             let rule = SQLCheck(
                 title: try table.string("name") ?? "rule \(rules.count + 1)", timing: timing,
-                at: try selector("at", of: table, fixed: true) ?? .all, each: try plainQuery("each", of: table), query: query)
+                at: try selector("at", of: table, fixed: true) ?? .all, each: try plainQuery("each", of: table), query: query,
+                dialect: try readDialect())
             guard !rules.contains(where: { $0.name == rule.name }) else { throw table.error("name", "two checks are called \(rule.name)") }
             rules.append(rule)
         }

@@ -23,11 +23,13 @@ struct PostgresPlan {
         }
         let columns = translated.columns ?? []
         do {
-            return try execute(statements).converted(columns: columns.map(\.name)) { place, value in
+            var answer = try execute(statements).converted(columns: columns.map(\.name)) { place, value in
                 if case .null = value { return .null }
                 let type = columns[place].type
                 return Value(postgresText: try FunctionMeter.scope(context) { try type.text(value, context) }, typeOID: type.oid)
             }
+            answer.postgresTypes = columns.map(\.type.oid)
+            return answer
         } catch {
             throw binding?.takeFailure() ?? error
         }

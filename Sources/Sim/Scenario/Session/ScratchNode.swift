@@ -42,19 +42,15 @@ final class ScratchNode {
         }
     }
 
-    /// Runs a migration and rolls it back. Returns its error without the hint, which a live agent sends separately.
-    func error(ofTrying script: String) -> String? {
+    /// Runs a migration and rolls it back.
+    func accepts(_ script: String) -> Bool {
         var hasSucceeded = false
-        do throws(StoreError) {
-            _ = try session.transact(within: StepLimit.standard.makeBound()) { run in
-                for statement in session.dialect.statements(in: script) { _ = try run(Statement(statement)) }
-                hasSucceeded = true
-                throw StoreError.notReadOnly
-            }
-            return nil
-        } catch {
-            return hasSucceeded ? nil : StepLimit.standard.reason(error).split(separator: " (").first.map(String.init)
+        _ = try? session.transact(within: StepLimit.standard.makeBound()) { run in
+            for statement in session.dialect.statements(in: script) { _ = try run(Statement(statement)) }
+            hasSucceeded = true
+            throw StoreError.notReadOnly
         }
+        return hasSucceeded
     }
 
     /// The tables, each after those that its foreign keys refer to, as far as they have no cycle.

@@ -72,6 +72,43 @@ def test_recipe_under_writes(workspace: Workspace) -> None:
     check_equal([agent.cli("schema", "unseen").stdout for agent in agents], ["", ""], "the unseen writes")
 
 
+def test_revert_under_writes(workspace: Workspace) -> None:
+    """A revert takes the lease first, so another host's writes to its table cannot keep it from committing."""
+    first, second = cluster(workspace, 2, 10)
+    stop = threading.Event()
+
+    def write() -> None:
+        client = second.client()
+        while not stop.is_set():
+            client.execute("INSERT INTO users (name) VALUES ('concurrent')")
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        writers = [pool.submit(write) for _ in range(4)]
+        try:
+            for number in range(3):
+                first.client().execute(f"ALTER TABLE users ADD COLUMN extra_{number} TEXT")
+                history = json.loads(first.cli("schema", "history", "--json").stdout)["changes"]
+                first.cli("schema", "revert", next(change["id"] for change in history if f"extra_{number}" in change["statement"]))
+        finally:
+            stop.set()
+        for writer in writers:
+            writer.result()
+    check_equal(first.client().scalar("SELECT count(*) FROM pragma_table_info('users')"), 2, "the columns after the reverts")
+
+
+def test_one_strict_host(workspace: Workspace) -> None:
+    """`all-hosts` on one host holds for the migrations of the others, also while that host is the absent one."""
+    first, second = cluster(workspace, 2, 3)
+    second.terminate()
+    second.configure("db", 'migrations = "all-hosts"')
+    second.start()
+    second.client().execute("INSERT INTO users VALUES (4, 'back')")
+    wait_for_users([first], 4)
+    second.terminate()
+    refusal = first.client().transact(RECIPE).text
+    check("cannot be reached and db.migrations" in refusal, f"the refusal: {refusal}")
+
+
 def test_same_migration_everywhere(workspace: Workspace) -> None:
     """Three hosts run one migration at once. It takes effect once, and the others fail on its entry in the version table."""
     agents = cluster(workspace, 3, 100)

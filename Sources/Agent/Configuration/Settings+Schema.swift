@@ -34,7 +34,7 @@ extension Settings {
         Setting(
             "db.migrations", ours: true, "\"reachable-hosts\"",
             "with `\"all-hosts\"`, a [migration](../guides/migrations.md) is refused while a permanent host cannot be reached. "
-                + "`patina init cluster` sets that, and joining hosts inherit it"
+                + "It holds for the cluster if any host has it. `patina init cluster` sets it"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let choice: MigrationChoice = try reader.choice(key) { new.database.migrationsRequireAllHosts = choice == .allHosts }
         },

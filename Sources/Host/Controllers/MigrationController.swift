@@ -153,7 +153,9 @@ final class MigrationController: Controller {
 
     private func refusal(of claim: MigrationClaim, without hosts: [String], in context: any ControllerContext) -> StoreError? {
         guard !hosts.isEmpty, !claim.waivesAbsentHosts else { return nil }
-        let isStrict = context.settings.store.sharedSchema.requiresAllHosts
+        let isStrict =
+            context.settings.store.sharedSchema.requiresAllHosts
+            || context.schemaPeers().contains { $0.features.contains(.migrationsNeedAllHosts) }
         guard isStrict || context.view.isIsolated else { return nil }
         let text =
             "the migration was rolled back, because \(Self.list(hosts)) cannot be reached and "

@@ -42,6 +42,7 @@ package struct HostSettings: Sendable {
         ]
         if sync.copyBytes > 0 { features.insert(.snapshots) }
         if store.sharedSchema.isEnabled { features.formUnion([.sharedSchema, .migrations, .leaseStages]) }
+        if store.sharedSchema.requiresAllHosts { features.insert(.migrationsNeedAllHosts) }
         if !store.builtIn.isEmpty { features.insert(.builtInTables) }
         if runsControllers, mutant != .builtInsQueued { features.formUnion([.builtInsFirst, .builtInDependencies]) }
         if runsControllers { features.insert(.standings) }

@@ -3,6 +3,8 @@ extension MemberFeatures {
     package static let migrations = MemberFeatures(rawValue: 1 << 25)
     /// The member holds only the tables of a host's latest request for the migration lease.
     package static let leaseStages = MemberFeatures(rawValue: 1 << 32)
+    /// The member's `db.migrations` is `"all-hosts"`, which then holds for the cluster.
+    package static let migrationsNeedAllHosts = MemberFeatures(rawValue: 1 << 35)
 }
 
 /// A message between a host that migrates and a member whose writes it needs held (`docs/internals/schema.md`).

@@ -27,13 +27,18 @@ extension NodeRuntime: SchemaAccess {
 
     package func revertSchemaChange(_ id: String, acceptsGaps: Bool) async throws(StoreError) -> TransactionOutcome {
         let deadline = Instant.now + WriterQueue.retryLimit
+        // Not every revert needs the lease. One that has met other hosts' writes takes it first from then on.
+        var terms = MigrationTerms.none
         while true {
             do throws(StoreError) {
-                return try await change { store throws(StoreError) in try store.revertSchemaChange(id, acceptsGaps: acceptsGaps) }
+                return try await change(as: terms) { store throws(StoreError) in
+                    try store.revertSchemaChange(id, acceptsGaps: acceptsGaps)
+                }
             } catch {
                 guard error.isMigrationConflict, Instant.now < deadline,
                     (try? await Task.sleep(for: WriterQueue.retryDelays.upperBound)) != nil
                 else { throw error }
+                if error == .migrationMissedWrites { terms = .declared }
             }
         }
     }
@@ -48,11 +53,13 @@ extension NodeRuntime: SchemaAccess {
         try await change { store throws(StoreError) in try store.migrations.dismissUnseenWrites(of: changeID) }
     }
 
-    private func change(_ body: @escaping @Sendable (Store) throws(StoreError) -> TransactionOutcome) async throws(StoreError)
-        -> TransactionOutcome
+    private func change(as terms: MigrationTerms = .none, _ body: @escaping @Sendable (Store) throws(StoreError) -> TransactionOutcome)
+        async throws(StoreError) -> TransactionOutcome
     {
         let result = OneShot<Result<TransactionOutcome, StoreError>>()
-        try await writer.request(lane: .control, timeout: nil) { [driver, writer] (store: Store) throws(StoreError) in
+        // Only a local job can be parked while it waits for the lease.
+        let (lane, kind): (WriterQueue.Lane, WriteKind) = terms == .none ? (.control, .application) : (.local, .migration(terms))
+        try await writer.request(lane: lane, kind: kind, timeout: nil) { [driver, writer] (store: Store) throws(StoreError) in
             let outcome = try body(store)
             if !outcome.chunks.isEmpty { driver.loop.execute { driver.transactionCommitted(outcome.chunks) } }
             writer.schemaWatch.refresh(store)

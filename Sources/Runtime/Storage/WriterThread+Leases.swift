@@ -17,7 +17,12 @@ extension WriterThread {
             let mayTry = !lease.terms.awaitsMigration && since.map { Instant.now - $0 >= Self.holdWait } == true
             return mayTry || !retry(job, after: .heldByMigration)
         }
-        do throws(StoreError) { try store.migrations.takeLease(lease.terms.migration) } catch {
+        return hasLease(job, as: lease.terms.migration, store)
+    }
+
+    /// Takes the migration lease. Returns false if the job was parked to wait for it, or has failed.
+    func hasLease(_ job: WriterJob, as terms: MigrationTerms, _ store: Store) -> Bool {
+        do throws(StoreError) { try store.migrations.takeLease(terms) } catch {
             if !error.isMigrationConflict || !retry(job, after: error) { job.abandon(error) }
             return false
         }

@@ -218,6 +218,7 @@ final class WriterThread: Sendable {
         case .lease(let lease):
             if isReady(job, lease, store) { runLeases(from: lease, store) }
         case .alone(let run):
+            guard job.migration == .none || hasLease(job, as: job.migration, store) else { break }
             gate.allow(job.timeout)
             run(store)
         case .transaction(let statements, let key, let answer):
@@ -269,10 +270,11 @@ final class WriterThread: Sendable {
 
     /// Runs `body` on the writer thread and returns its result.
     func request<Value: Sendable>(
-        lane: WriterQueue.Lane, timeout: Duration?, _ body: @escaping @Sendable (Store) throws(StoreError) -> Value
+        lane: WriterQueue.Lane, kind: WriteKind = .application, timeout: Duration?,
+        _ body: @escaping @Sendable (Store) throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
         try await request(
-            lane: lane, timeout: timeout,
+            lane: lane, kind: kind, timeout: timeout,
             work: { [fatal] give in
                 .alone { store in
                     do throws(StoreError) {
@@ -287,17 +289,17 @@ final class WriterThread: Sendable {
 
     /// Queues the job that `work` creates, and waits for its result.
     private func request<Value: Sendable>(
-        lane: WriterQueue.Lane, timeout: Duration?,
+        lane: WriterQueue.Lane, kind: WriteKind, timeout: Duration?,
         work: (@escaping @Sendable (Result<Value, StoreError>) -> Void) -> WriterJob.Work
     ) async throws(StoreError) -> Value {
         let id = JobID.next()
         let result: Result<Value, StoreError> = await withTaskCancellationHandler {
             await withCheckedContinuation { continuation in
-                submit(
-                    WriterJob(
-                        id: id, timeout: timeout, work: work { continuation.resume(returning: $0) },
-                        abandon: { continuation.resume(returning: .failure($0)) }),
-                    to: lane)
+                var job = WriterJob(
+                    id: id, timeout: timeout, work: work { continuation.resume(returning: $0) },
+                    abandon: { continuation.resume(returning: .failure($0)) })
+                job.kind = kind
+                submit(job, to: lane)
                 // The cancellation handler may have run before the job was queued.
                 if Task.isCancelled { cancel(id) }
             }

@@ -125,7 +125,7 @@ extension SwarmFeature {
     static let controllers: [SwarmFeature] = [
         SwarmFeature(
             name: "shared-schema", faultKinds: ["random-ddl", "random-migration", "random-history", "ddl"],
-            bits: ["sharedSchema", "migrations", "leaseStages"],
+            bits: ["sharedSchema", "migrations", "leaseStages", "migrationsNeedAllHosts"],
             recordKinds: ["schema", "schema_history", "schema_seen"],
             metrics: [
                 "host.refused_ddl", "host.migration_leases", "host.migration_retries", "host.unseen_writes", "host.reverted_columns",
@@ -139,6 +139,7 @@ extension SwarmFeature {
                 draw.repeatedly("random-ddl", every: .seconds(2))
                 draw.repeatedly("random-migration", every: .seconds(2), ("select", "2 random"))
             }
+            if draw.survivors == draw.nodes, draw.pick(true, false, false, false) { draw.set("node.db.migrations", "all-hosts") }
             // A version without the cells of a dropped column waits 30 seconds for a peer that has them.
             draw.settle(within: .seconds(70))
             draw.fault("ddl", [("sql", #"["CREATE INDEX IF NOT EXISTS items_name ON items (name)"]"#)])

@@ -79,9 +79,15 @@ class KeyGenerator:
             yield Step(f"ALTER TABLE {self.child} ADD {reference}")
         for _ in range(WRITES):
             table = self.pick(self.parent, self.child)
-            if len(self.family.types) > 1 and self.random.random() < 0.12:
+            if len(self.family.types) > 1 and self.random.random() < 0.03:
                 yield from self.change_type(table)
             yield self.write(table)
+        # Type changes of keys that are all in use. That of a primary key is mostly refused.
+        if len(self.family.types) > 1 and key.startswith("UNIQUE"):
+            yield Step(f"INSERT INTO {self.child} SELECT v + 1000, n, a FROM {self.parent}")
+            for table in (self.parent, self.parent, self.child, self.parent):
+                yield from self.change_type(table)
+                yield Step(f"SELECT * FROM {self.child}")
         for table in self.types:
             yield Step(f"SELECT * FROM {table}")
 

@@ -228,8 +228,10 @@ package final class AvailabilityController: Controller {
 
     /// The other permanent members, present or not.
     private func permanentMembers(in context: any ControllerContext) -> [ActorID] {
-        context.hostStates().filter { !$0.isSelf && !$0.isReplaced && !$0.member.member.attributes.isEphemeral }
-            .map(\.member.member.record.actor)
+        let (own, known) = (context.node.configuration.actor, context.knownHosts.hosts)
+        // The attributes of a member that has not been heard since the start may be missing.
+        return context.hostStates().filter { !$0.isReplaced && !$0.member.member.attributes.isEphemeral }
+            .map(\.member.member.record.actor).filter { $0 != own && known[$0]?.isEphemeral != true }
     }
 
     /// For a host that has met only peers which have never synced. A dead bootstrap address does not hold up a cluster that may be new.

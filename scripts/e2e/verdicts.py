@@ -197,14 +197,14 @@ def check_verdicts(workspace: Workspace, command: str, cases: dict[str, tuple[st
 
 
 def outcomes_by_node() -> dict[str, tuple[str, Document]]:
-    cut = {"kind": "partition", "sides": [["node:0"], ["rest"]], "at": "1s", "for": "4s"}
+    cut = {"kind": "partition", "sides": [["node:0"], ["rest"]], "at": "1s", "for": "6500ms"}
     copy_out = "CREATE TABLE IF NOT EXISTS emails (address text PRIMARY KEY); INSERT INTO emails SELECT email FROM users"
     add = "ALTER TABLE users ADD note text; INSERT INTO done VALUES (1)"
     rename = "ALTER TABLE users RENAME note TO memo; INSERT INTO done VALUES (2)"
     rolling = [ddl(f"node:{step // 2}", f"{5000 + 600 * step}ms", sql) for step, sql in enumerate([add, rename] * 2)]
     crash = {"kind": "crash", "select": "node:2", "at": "3s", "for": "3s"}
     return {
-        "duplicates on a node without the first run": ("failed", seeded(users(cut, ddl("node:0,1", "3s", copy_out)))),
+        "duplicates on a node without the first run": ("failed", seeded(users(cut, ddl("node:0,1", "4s", copy_out)))),
         "a rolling deployment": ("passed", users(*rolling)),
         "a node that is down": ("none", users(crash, ddl("node:0,2", "5s", add))),
     }
@@ -230,7 +230,7 @@ def test_outcomes_by_node(workspace: Workspace) -> None:
 
 def unmeasured() -> dict[str, tuple[str, Document]]:
     cut = {"kind": "partition", "sides": [["node:1"], ["rest"]], "at": "2s", "for": "4s"}
-    drop = ddl("node:0", "3s", "ALTER TABLE users DROP COLUMN email")
+    drop = ddl("node:0", "3500ms", "ALTER TABLE users DROP COLUMN email")
     unseen = {"check": [{"metric": "host.unseen_writes", "at_most": 0}, {"always": "queues-bounded"}]}
     rename = ddl("node:0", "5s", "ALTER TABLE users RENAME COLUMN email TO mail")
     each = "SELECT count(*) > 0 AS used, avg(-id) / 7 AS mean FROM users"

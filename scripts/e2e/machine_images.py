@@ -4,6 +4,7 @@ import concurrent.futures
 import shutil
 import signal
 import subprocess
+import time
 
 from postgres_frames import execute
 from support import DiskSnapshot, InitAgent, Workspace, check_equal, free_ports, wait_until
@@ -237,3 +238,92 @@ def test_instances_without_their_source(workspace: Workspace) -> None:
     first.serve()
     await_orders([second, third], 5)
     wait_until(lambda: all(host.client().request("GET", "/v1/ready").status == 200 for host in (second, third)), TIMEOUT, "both are ready")
+
+
+def joined(workspace: Workspace, signer: PackagedAgent, name: str, *options: str) -> PackagedAgent:
+    """A host that has joined, but has not started yet."""
+    host = PackagedAgent(workspace, name)
+    host.edit(f'schema_paths = ["{host.directory}/schema"]', 'schema = "shared"')
+    host.init("join", "--address", f"127.0.0.1:{host.gossip_port}", token=signer.cli("join-token", "create", *options).stdout)
+    return host
+
+
+def lose_database(host: PackagedAgent) -> None:
+    host.terminate()
+    for path in host.database.parent.glob("state.db*"):
+        shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+def await_admission(signer: PackagedAgent, host: PackagedAgent) -> None:
+    register, actor = signer.database.parent / "tls-state.db" / "admissions", bytes.fromhex(host.actor().replace("-", ""))
+    wait_until(lambda: actor in register.read_bytes(), TIMEOUT, f"{host.name} is registered")
+
+
+def test_new_instance_confirms_no_ranges(workspace: Workspace) -> None:
+    """The only permanent host is rolled back, and meets another instance than the one that has its lost writes."""
+    first, instance = founded(workspace, "--ephemeral")
+    first.order(1)
+    instance.cli("leave")
+    new = joined(workspace, first, "new", "--ephemeral")
+    first.terminate()
+    files = DiskSnapshot(first)
+    first.serve()
+    instance.serve()
+    lost = first.order(5)
+    await_orders([instance], 6)
+    instance.cli("leave")
+    first.terminate()
+    files.roll_back()
+    first.start()
+    new.serve()
+    check_equal(set(first.order(5)) & set(lost), set(), "the repeated keys")
+
+
+def test_empty_host_waits_with_the_first_host(workspace: Workspace) -> None:
+    """The first host has lost its database. An empty host that knows only its address does not end its wait for the data."""
+    first = PackagedAgent(workspace, "first")
+    first.edit(f'schema_paths = ["{first.directory}/schema"]', 'schema = "shared"')
+    first.init("cluster", f"127.0.0.1:{first.gossip_port}")
+    execute(first.serve().pg_port, "CREATE TABLE orders (id bigserial PRIMARY KEY, who text)")
+    early = joined(workspace, first, "early", "--ephemeral")
+    second = joined(workspace, first, "second").serve()
+    lost = first.order(3)
+    await_orders([second], 3)
+    await_admission(first, second)
+    second.terminate()
+    lose_database(first)
+    for host in (first, early):
+        host.start()
+    deadline = time.monotonic() + 20
+    while time.monotonic() < deadline:
+        check_equal([host.client().request("GET", "/v1/ready").status for host in (first, early)], [503, 503], "the readiness")
+        time.sleep(0.5)
+    second.serve()
+    wait_until(lambda: all(host.client().request("GET", "/v1/ready").status == 200 for host in (first, early)), TIMEOUT, "both are ready")
+    await_orders([first, early], 3)
+    check_equal(set(first.order(3)) & set(lost), set(), "the repeated keys")
+
+
+def test_all_hosts_lose_their_databases(workspace: Workspace) -> None:
+    """They start again as an empty cluster."""
+    hosts = first, second = founded(workspace)
+    await_admission(first, second)
+    for host in hosts:
+        lose_database(host)
+    for host in hosts:
+        host.start()
+    wait_until(lambda: all(host.client().request("GET", "/v1/ready").status == 200 for host in hosts), TIMEOUT, "both are ready")
+
+
+def test_restored_first_host_restarts(workspace: Workspace) -> None:
+    """It does not take its restored database for a lost one, and is ready again without its peer."""
+    first, second = founded(workspace)
+    first.order(3)
+    await_admission(first, second)
+    first.cli("backup", str(first.directory / "backup.db"))
+    second.kill()
+    lose_database(first)
+    first.cli("restore", str(first.directory / "backup.db"))
+    first.serve().order(1)
+    first.terminate()
+    await_orders([first.serve()], 4)

@@ -97,7 +97,7 @@ def test_revert_under_writes(workspace: Workspace) -> None:
 
 
 def test_one_strict_host(workspace: Workspace) -> None:
-    """`all-hosts` on one host holds for the migrations of the others, also while that host is the absent one."""
+    """`all-hosts` on one host holds for the migrations of the others, also while that host is absent and they restart."""
     first, second = cluster(workspace, 2, 3)
     second.terminate()
     second.configure("db", 'migrations = "all-hosts"')
@@ -107,6 +107,11 @@ def test_one_strict_host(workspace: Workspace) -> None:
     second.terminate()
     refusal = first.client().transact(RECIPE).text
     check("cannot be reached and db.migrations" in refusal, f"the refusal: {refusal}")
+    first.terminate()
+    first.start()
+    wait_until(lambda: first.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready")
+    refusal = first.client().transact(RECIPE).text
+    check("cannot be reached and db.migrations" in refusal, f"the refusal after a restart: {refusal}")
 
 
 def test_same_migration_everywhere(workspace: Workspace) -> None:

@@ -10,7 +10,9 @@ struct PeerEvidence {
     static let confirmingHosts = 8
 
     /// The database had synced before this start.
-    private let hadSynced: Bool
+    let hadSynced: Bool
+    /// The host has lost its database, and knows the peers that it had.
+    private let hasLostPeers: Bool
     /// The permanent hosts of the previous run that this one has not been level with.
     private(set) var awaited: Set<ActorID>
     /// The most recent level peers that are witnesses.
@@ -25,12 +27,15 @@ struct PeerEvidence {
     private(set) var met: Set<ActorID> = []
     /// The host has never synced, and may not yet take peers that have not synced either for its cluster.
     private var seeksSource: Bool
+    /// A peer knows of hosts that may have the data. That remains so if the peer goes down.
+    private var hasSeekingPeer = false
     /// The host has met all permanent hosts, or a peer that was confirmed already. Hosts that start together cannot confirm each other,
     /// because they may all have been rolled back.
     private(set) var isConfirmed = false
 
     /// - Parameter isSource: the host's own data may be all that its cluster has, although it has not synced.
-    init(hadSynced: Bool, awaited: some Sequence<ActorID>, isSource: Bool = true) {
+    init(hadSynced: Bool, awaited: some Sequence<ActorID>, isSource: Bool = true, hasLostPeers: Bool = false) {
+        self.hasLostPeers = hasLostPeers
         (self.hadSynced, self.awaited, seeksSource) = (hadSynced, Set(awaited), !hadSynced && !isSource)
     }
 
@@ -43,7 +48,8 @@ struct PeerEvidence {
             awaited.remove(peer.actor)
             if !isConfirmed || !suffices { met.insert(peer.actor) }
             let standing = peer.standing?.hasCaughtUp == false ? peer.standing ?? .current : .current
-            if standing.rawValue > best.rawValue { best = standing }
+            if standing == .seeking { hasSeekingPeer = true }
+            if !standing.isUnsynced, standing.rawValue > best.rawValue { best = standing }
         }
         if best != .unsynced { seeksSource = false }
         witnesses = peers.filter(\.isWitness).map(\.actor)
@@ -64,7 +70,8 @@ struct PeerEvidence {
     ///   - permanent: the other permanent hosts that are neither removed nor replaced, even if they are forgotten.
     ///   - lacksSource: whether the cluster is known to exist, and a host that may have its data is not among these.
     mutating func review(permanent: () -> [ActorID], lacksSource: (_ met: Set<ActorID>) -> Bool) {
-        if isSampled, seeksSource { seeksSource = lacksSource(met) }
+        // Hosts that have all lost their databases must not wait for each other.
+        if isSampled, seeksSource { seeksSource = hasSeekingPeer && !hasLostPeers || lacksSource(met) }
         guard suffices, !isConfirmed else { return }
         let hosts = permanent()
         isConfirmed = !hadSynced && best == .unsynced || hosts.count(where: met.contains) >= min(hosts.count, Self.confirmingHosts)
@@ -96,7 +103,7 @@ struct PeerEvidence {
 
     /// - Parameter hasRunLong: the host vouches for its peers even if it is not confirmed.
     func standing(in phase: HostView.Phase, hasRunLong: Bool = false) -> SyncStanding {
-        guard hadSynced || suffices else { return .unsynced }
+        guard hadSynced || suffices else { return hasLostPeers ? .seeking : .unsynced }
         if isCopy { return .copied }
         switch phase {
         case .catchingUp, .gaveUp: return .synced

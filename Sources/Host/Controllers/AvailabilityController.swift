@@ -20,6 +20,8 @@ package final class AvailabilityController: Controller {
     let standings: StandingController?
     private var readiness: ReadinessTracker
     private var evidence: PeerEvidence
+    /// The host had synced before its start, and knew no other permanent host when it was confirmed; nil until then.
+    private var isSole: Bool?
     private var delay: WriteDelay
     private var merges = MergeFailures()
 
@@ -63,7 +65,8 @@ package final class AvailabilityController: Controller {
         let hadSynced = readiness.mark == .cluster(network)
         let permanent = rows.map(\.row).filter { $0.record.actor != own && !$0.attributes.isEphemeral }
         evidence = PeerEvidence(
-            hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [], isSource: readiness.mark == .restored)
+            hadSynced: hadSynced, awaited: hadSynced ? permanent.map(\.record.actor) : [], isSource: readiness.mark == .restored,
+            hasLostPeers: environment.hasLostPeers)
         let hadPeers = hasStoppedPeers || readiness.mark == .restored && (!known.hosts.isEmpty || database.ledger.actors.count > 1)
         delay = WriteDelay(limit: limits.writeDelay, mark: readiness.mark, expectsOthers: expectsOthers, hadPeers: hadPeers, now: now)
         if settings.mutant == .writesAtOnce || settings.mutant == .rollbackIgnored && hadSynced { delay.shorten(to: .identityValues) }
@@ -107,7 +110,7 @@ package final class AvailabilityController: Controller {
             told.standing = nil
             if let network {
                 readiness.move(to: network, now: now)
-                evidence = PeerEvidence(hadSynced: false, awaited: [])
+                (evidence, isSole) = (PeerEvidence(hadSynced: false, awaited: []), nil)
                 forgetCluster(in: context)
             } else {
                 members.roster.restart(now: now)
@@ -223,7 +226,15 @@ package final class AvailabilityController: Controller {
         } lacksSource: { met in
             lacksSource(having: met, in: context)
         }
+        if isSole == nil, evidence.isConfirmed { isSole = evidence.hadSynced && !knowsPermanentHost(in: context) }
         if evidence.takeCatchUp() { readiness.caughtUp(now: context.now) }
+    }
+
+    /// A new member whose attributes have not arrived does not count, because it may be ephemeral.
+    private func knowsPermanentHost(in context: any ControllerContext) -> Bool {
+        let known = context.knownHosts.hosts
+        return !unlistedHosts(in: context).isEmpty
+            || permanentMembers(in: context).contains { known[$0]?.name != nil || context.node.member($0)?.attributes.isEmpty == false }
     }
 
     /// The other permanent members, present or not.
@@ -247,7 +258,7 @@ package final class AvailabilityController: Controller {
         return knowsCluster && !node.bootstrap.allSatisfy(settled.contains)
     }
 
-    /// Their successors come without notice, so a host that finds none cannot tell whether its files merely predate them.
+    /// Their successors come without notice, so a sole permanent host cannot tell whether one that it has not met has its writes.
     private func hadEphemeralPeers(in context: any ControllerContext) -> Bool {
         let removed = Set(context.records(of: .removal).compactMap { HostRemoval($0)?.actor } + [context.node.configuration.actor])
         // unordered: any one decides.
@@ -307,7 +318,7 @@ package final class AvailabilityController: Controller {
         var new = HostView()
         new.evidence = readiness.isPreparedWithPeers ? evidence.isWitnessed ? .witness : .peers : readiness.isStandalone ? .noPeers : .none
         (new.wait, new.awaitsWitness, new.mayAnswer) = (delay.wait, evidence.awaitsWitness && !readiness.isStandalone, readiness.hasSynced)
-        new.mayLackOwnWrites = new.evidence == .noPeers ? hadEphemeralPeers(in: context) : !evidence.isConfirmed
+        new.mayLackOwnWrites = new.evidence == .noPeers || isSole == true ? hadEphemeralPeers(in: context) : !evidence.isConfirmed
         new.removal = context.ownRemoval
         new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
 

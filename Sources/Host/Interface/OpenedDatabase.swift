@@ -88,3 +88,11 @@ package struct HostEnvironment {
         (self.isFirst, self.memberDetails, self.deferredVersions) = (isFirst, memberDetails, deferredVersions)
     }
 }
+
+extension OpenedDatabase {
+    /// A restored first host that has given up on its peers has not synced either. It has the versions of other actors, although it has
+    /// no peer that could have sent them.
+    package var mayReplaceLostOne: Bool {
+        memory?.mark == .never && (ledger.actors.allSatisfy { $0 == actor } || members.contains { $0.actor != actor })
+    }
+}

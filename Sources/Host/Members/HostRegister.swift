@@ -15,6 +15,8 @@ package struct RememberedHost: Hashable, Sendable {
     package var isLeftBehind = false
     /// The host has not left gracefully, and this node has not given up on it (`MissingHosts`).
     var isExpected = false
+    /// The host last had `MemberFeatures.migrationsNeedAllHosts`.
+    var requiresAllHosts = false
     /// When this node learned of the host's last run, in milliseconds since 1970.
     package var metAt: Int64
 

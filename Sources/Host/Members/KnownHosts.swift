@@ -53,6 +53,8 @@ package struct KnownHosts {
         var host = hosts[record.actor] ?? RememberedHost(record, metAt: wall)
         if host.record.generation != record.generation { host.metAt = wall }
         (host.record, host.isLeftBehind) = (record, false)
+        // The attributes in a health report have no features.
+        if !attributes.features.isEmpty { host.requiresAllHosts = attributes.features.contains(.migrationsNeedAllHosts) }
         if !attributes.isEmpty {
             (host.name, host.isEphemeral) = (attributes.host, attributes.isEphemeral)
             // A rollback to an older release does not change the host's keys.
@@ -134,7 +136,8 @@ package struct KnownHosts {
         writer.writeVarint(host.record.generation)
         writer.writeString(host.name ?? "")
         writer.writeVarint(UInt64(clamping: host.metAt))
-        writer.write(UInt8((host.isEphemeral ? 1 : 0) | (host.isLeftBehind ? 2 : 0) | (host.isExpected ? 4 : 0)))
+        let flags: UInt8 = (host.isEphemeral ? 1 : 0) | (host.isLeftBehind ? 2 : 0) | (host.isExpected ? 4 : 0)
+        writer.write(host.requiresAllHosts ? flags | 8 : flags)
         for keys in [host.advertisedKeys, host.observedKeys, host.earlierKeys] { writer.writeBytes(keys.flatMap(\.bytes)) }
     }
 
@@ -145,6 +148,7 @@ package struct KnownHosts {
         var host = RememberedHost(record, name: name.isEmpty ? nil : name, metAt: Int64(clamping: try fields.readVarint()))
         let flags = try fields.readByte()
         (host.isEphemeral, host.isLeftBehind, host.isExpected) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0)
+        host.requiresAllHosts = flags & 8 != 0
         host.advertisedKeys = PublicKeyID.list(try fields.readBytes())
         host.observedKeys = PublicKeyID.list(try fields.readBytes())
         if !fields.isAtEnd { host.earlierKeys = PublicKeyID.list(try fields.readBytes()) }

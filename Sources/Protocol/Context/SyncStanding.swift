@@ -14,7 +14,10 @@ package enum SyncStanding: UInt8, Hashable, Sendable {
     case removed = 5
     /// It has caught up, but only with peers that had just started too, and so may have been rolled back together with it.
     case unconfirmed = 6
+    /// It has lost its database, and waits for former peers that may have the data. Other empty hosts must wait with it.
+    case seeking = 7
 
+    package var isUnsynced: Bool { self == .unsynced || self == .seeking }
     package var hasCaughtUp: Bool { self == .current || self == .unconfirmed }
 }
 

@@ -83,7 +83,7 @@ struct CaughtUpTracker: Sendable {
 
     /// The peer had not caught up itself when it was last asked. One that has never synced counts only after the sample.
     func isWaiting(_ peer: ActorID) -> Bool {
-        peers.contains { $0.actor == peer && ($0.standing == .synced || isComplete && $0.standing == .unsynced) }
+        peers.contains { $0.actor == peer && ($0.standing == .synced || isComplete && $0.standing?.isUnsynced == true) }
     }
 
     mutating func noteSilence(of peer: ActorID, now: Instant) {

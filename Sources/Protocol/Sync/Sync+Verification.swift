@@ -9,7 +9,7 @@ extension Sync {
     var graceTime: Duration { standing != nil && !caughtUp.isComplete ? .zero : configuration.graceTime }
 
     mutating func take(_ new: SyncStanding, now: Instant, into outputs: inout [Output]) {
-        if standing == nil, new == .unsynced { caughtUp.noteUnsynced() }
+        if standing == nil, new.isUnsynced { caughtUp.noteUnsynced() }
         standing = new
         if new == .removed { for session in served { reset(session.id, now: now, into: &outputs) } }
     }
@@ -39,7 +39,7 @@ extension Sync {
         let address = members.member(actor)?.address
         return members.filter { peer in
             guard peer.address != address, isAvailable(peer.actor) else { return false }
-            return !caughtUp.isLevel(with: peer.actor) || standing == .unsynced && caughtUp.isWaiting(peer.actor)
+            return !caughtUp.isLevel(with: peer.actor) || standing?.isUnsynced == true && caughtUp.isWaiting(peer.actor)
         }
     }
 

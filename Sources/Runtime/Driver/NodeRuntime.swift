@@ -149,7 +149,7 @@ public final class NodeRuntime: Sendable {
             let address = configuration.advertisedAddress(
                 bound: transport.localAddress, members: database.members.filter { $0.actor != database.actor }.map(\.address),
                 isCertified: { transport.identity?.names($0) == true }, logger: logger)
-            let lostPeers = database.memory?.mark == .never ? configuration.lostPeers(database.actor) : []
+            let lostPeers = database.mayReplaceLostOne ? configuration.lostPeers(database.actor) : []
             let called = lostPeers.filter { !$0.isEphemeral }.map { BootstrapEntry.address($0.address) }.filter { !entries.contains($0) }
             let resolver = BootstrapResolver(entries: entries + called, own: address, isIPv4Only: transport.localAddress.ipv4 != nil)
             let node = configuration.host.node(

@@ -86,7 +86,7 @@ extension CertificateService {
     static func admitsNobody(awaiting peers: [String]) -> String {
         let names = peers.isEmpty ? "" : " (such as \(peers.prefix(namedPeerLimit).joined(separator: ", ")))"
         return "has not caught up with its cluster, so it admits no new host; if its peers\(names) are gone for good, run "
-            + "`patina cluster remove` there for each, and take them out of its gossip.bootstrap"
+            + "`patina cluster remove` there for each, and take them out of its gossip.bootstrap, then restart the agent"
     }
 
     /// Blocks until the key is stored, because the signer may crash before the new host has met any member.

@@ -116,7 +116,7 @@ import Testing
     }
 
     @Test(
-        "standings: a setback applies while its version is overdue, even if later reports lack it (the version arrives)",
+        "standings: a setback applies while its version is overdue, also after the member's restart (the version arrives)",
         arguments: [true, false])
     func setbacks(arrives: Bool) {
         let view = View()
@@ -129,6 +129,18 @@ import Testing
         #expect(view.hosts[Self.peer]?.failures == [7])
         view.at(4, nil, .init(checks: .current(version: 4), hasArrived: !arrives, isMerged: { _ in arrives }))
         #expect(view.hosts[Self.peer]?.failures == [] && !view.tracker.needsClock)
+    }
+
+    @Test("standings: a setback ends when the member withdraws it, although neither version is merged")
+    func withdrawnSetback() {
+        let view = View()
+        var report = CheckEvidence.current(version: 3)
+        (report.isChange, report.setbacks) = (true, [.init(tag: 7, version: 3)])
+        view.at(1, nil, .init(checks: report, hasArrived: false, isMerged: { $0 < 3 }))
+        #expect(view.at(2) == .trusted && view.hosts[Self.peer]?.failures == [7])
+        (report.version, report.setbacks) = (4, [])
+        view.at(3, nil, .init(checks: report, hasArrived: false, isMerged: { $0 < 3 }))
+        #expect(view.hosts[Self.peer]?.failures == [])
     }
 
     @Test("standings: with failures that are not named, or were known before a restart, only the last known health is left")

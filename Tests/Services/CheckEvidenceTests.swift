@@ -69,9 +69,10 @@ import Testing
                 if drains { try await registry.setMaintenance(of: "web", true, reason: "") } else { try await registry.deregister("web") }
             }
             let deadline = Instant.now + .seconds(60)
-            while evidence(host)?.isCurrent == true, Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
+            while evidence(host)?.failures == [], Instant.now < deadline { try await Task.sleep(for: .milliseconds(10)) }
             let tag = CheckEvidence.tag(ofCheck: drains ? "_service_maintenance:web" : "_deregistered:web", status: "critical")
-            #expect(evidence(host)?.failures == [tag])
+            // Release 0.6.0 drops all instances of a host that is not current.
+            #expect(evidence(host)?.failures == [tag] && evidence(host)?.isCurrent == true)
             await host.registry.leave("web")
             try await request.value
             #expect(evidence(host)?.isCurrent == true && evidence(host)?.setbacks.map(\.tag) == [tag])

@@ -67,7 +67,7 @@ struct CheckTimes: Equatable, Sendable {
         return max(.zero - Self.period, min(lifetime, rest))
     }
 
-    /// For how much longer the peers serve this host's instances without its evidence.
+    /// For how much longer a stale result may stand: as long as it would if the agent had not come back.
     func timeToVerify(wall: Int64) -> Duration {
         let age = Duration.milliseconds(wall - runningAt)
         return age < .zero ? .zero : max(.zero, Self.restartTime - Self.reportingTime - age)

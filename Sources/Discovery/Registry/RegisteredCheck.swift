@@ -15,6 +15,8 @@ struct RegisteredCheck {
     var streak = CheckStreak()
     /// When a TTL check was last registered or updated, or a probe last confirmed its status.
     var heardAt: Instant
+    /// How long that probe took.
+    var probeTime = Duration.zero
     /// Since when it has been continuously critical; nil if it is not critical.
     var criticalSince: Instant?
     /// The TTL does not expire before this time. See `CheckTimes.grace`.

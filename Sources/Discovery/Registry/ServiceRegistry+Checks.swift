@@ -50,8 +50,10 @@ extension ServiceRegistry {
                 return
             }
             var schedule = schedule
-            while await backend.sleep(for: schedule.pause()), let result = await backend.probe(check), !Task.isCancelled {
-                await self?.found(result, of: id)
+            while await backend.sleep(for: schedule.pause()) {
+                let began = backend.now
+                guard let result = await backend.probe(check), !Task.isCancelled else { return }
+                await self?.found(result, of: id, after: backend.now - began)
             }
         }
     }
@@ -84,9 +86,10 @@ extension ServiceRegistry {
         return checks[id]?.heardAt == heardAt ? timeout : .zero
     }
 
-    func found(_ result: CheckResult, of id: String) async {
+    func found(_ result: CheckResult, of id: String, after probeTime: Duration = .zero) async {
         guard let check = checks[id] else { return }
-        let (isFirst, isCritical) = (backlog.unverified.contains(id) && check.found == nil, check.result.status >= .critical)
+        let isFirst = check.found == nil && (backlog.unverified.contains(id) || backlog.awaited.contains(id))
+        let isCritical = check.result.status >= .critical
         var settled = checks[id]?.streak.count(result, of: check.definition)
         checks[id]?.isProvisional = false
         if check.isProvisional {
@@ -99,7 +102,10 @@ extension ServiceRegistry {
             settled = isCritical ? check.result : result
         }
         // A restart forgets the streak, so a result that has not reached its threshold must not keep the status fresh.
-        if (settled ?? check.result).status == result.status { checks[id]?.heardAt = backend.now }
+        if (settled ?? check.result).status == result.status {
+            checks[id]?.heardAt = backend.now
+            checks[id]?.probeTime = probeTime
+        }
         if let settled { try? await take(settled, of: id) }
     }
 

@@ -15,7 +15,8 @@ struct CheckBacklog {
     var unverified: Set<String> = []
     /// The checks whose latest result could not be stored, or is taking long, and whether that result is worse than the stored one.
     var unstored: [String: Bool] = [:]
-    /// Until then, the peers wait for the unverified checks without taking any instance out.
+    /// The checks that were unverified, and are too slow to wait for. Their stored status holds until `verifyingEnd`.
+    var awaited: Set<String> = []
     var verifyingEnd = Instant.zero
     /// The drains and deregistrations that are under way, by the number of the request.
     var withdrawals: [UInt64: Withdrawal] = [:]
@@ -31,9 +32,7 @@ struct CheckBacklog {
     var leaves = false
 
     var state: CheckEvidence.State {
-        guard unverified.isEmpty else { return .verifying }
-        return hasUnstoredCopies || unstored.values.contains(true) || withdrawals.values.contains(where: \.isOverdue)
-            ? .unpublished : .current
+        !unverified.isEmpty ? .verifying : hasUnstoredCopies || unstored.values.contains(true) ? .unpublished : .current
     }
 }
 
@@ -60,26 +59,34 @@ extension ServiceRegistry {
         reportEvidence()
     }
 
-    /// Fails the checks that have not produced a result in time, such as those whose packets are dropped. They would otherwise keep all
-    /// instances of this host out.
+    /// Fails the checks that have not produced a result in time, such as those whose packets are dropped. The host's other instances do
+    /// not wait for them.
     func failUnverifiedChecks() async {
         guard !backlog.unverified.isEmpty, await backend.sleep(for: CheckSchedule.beginning(among: checks.count) + Limits.verifyingTime)
         else { return }
         for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && !isEnding {
-            if let result = checks[id]?.found { try? await take(result, of: id) }
+            guard checks[id]?.found == nil, backend.now < backlog.verifyingEnd else {
+                await giveUp(on: id)
+                continue
+            }
+            backlog.unverified.remove(id)
+            backlog.awaited.insert(id)
         }
-        if !backlog.unverified.isEmpty, backend.now < backlog.verifyingEnd {
-            guard await backend.sleep(for: backlog.verifyingEnd - backend.now) else { return }
-        }
-        for id in backlog.unverified.sorted() where backlog.unverified.contains(id) && !isEnding {
-            guard let check = checks[id] else { continue }
-            checks[id]?.isProvisional = check.found == nil && check.result.status < .critical
-            try? await take(check.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
-        }
+        guard !backlog.awaited.isEmpty else { return }
+        reportEvidence()
+        guard await backend.sleep(for: max(.zero, backlog.verifyingEnd - backend.now)) else { return }
+        for id in backlog.awaited.sorted() where backlog.awaited.contains(id) && !isEnding { await giveUp(on: id) }
+    }
+
+    private func giveUp(on id: String) async {
+        guard let check = checks[id] else { return }
+        checks[id]?.isProvisional = check.found == nil && check.result.status < .critical
+        try? await take(check.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
     }
 
     /// The table has the check's latest result, or the check is gone.
     func settle(_ id: String) {
+        backlog.awaited.remove(id)
         let (wasUnverified, wasUnstored) = (backlog.unverified.remove(id) != nil, backlog.unstored.removeValue(forKey: id) != nil)
         if wasUnverified || wasUnstored { reportEvidenceSoon() }
     }
@@ -90,6 +97,7 @@ extension ServiceRegistry {
         guard check.result.status != check.written?.status else { return settle(id) }
         // The check has a new result. If that is an improvement, its peers need not know.
         backlog.unverified.remove(id)
+        backlog.awaited.remove(id)
         backlog.unstored[id] = check.result.status > check.written?.status ?? .passing
         reportEvidenceSoon()
         guard !backlog.isRetrying else { return }
@@ -190,12 +198,13 @@ extension ServiceRegistry {
 
     /// The file is left to age while the tables lack results, and a failed write has the same effect.
     func saveTimes(hasStopped: Bool) async {
-        guard !checks.isEmpty, backlog.state == .current else { return }
+        guard !checks.isEmpty, backlog.state == .current, backlog.awaited.isEmpty else { return }
         let (now, wall) = (backend.now, backend.wall)
         var times = CheckTimes(runningAt: wall, hasStopped: hasStopped)
         // unordered: a dictionary.
         for (id, check) in checks {
-            times.expiries[id] = wall + (check.heardAt + CheckTimes.lifetime(of: check.definition) - now).milliseconds
+            // The next result of a slow probe is due that much later.
+            times.expiries[id] = wall + (check.heardAt + CheckTimes.lifetime(of: check.definition) + check.probeTime - now).milliseconds
         }
         await backend.runBlocking { [times, timesFile] in try? timesFile.replace(with: times.bytes, isDurable: false) }
     }

@@ -12,8 +12,6 @@ struct StandingTracker {
     static let gapTime = Duration.seconds(8)
     /// A setback is applied from memory once its version has been missing for this long. The version usually follows at once.
     static let mergeTime = Duration.seconds(1)
-    /// The most setbacks that are kept for one member.
-    private static let setbackLimit = 1_024
     /// How long a member that was in doubt stays so after its return, while its evidence is missing.
     static let returnTime = Duration.seconds(15)
 
@@ -216,15 +214,15 @@ struct StandingTracker {
         if evidence.hasArrived || now >= deadline { entry.wait = nil }
     }
 
-    /// A setback outlasts the report that named it, because later ones may displace it, and a new process does not know it.
+    /// A setback holds while the member names it, or until the member's next process has changed something.
     private func trackSetbacks(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
         let known = entry.unmerged
         // Its version may never arrive, so the rows of the member's latest change end it too.
-        let isLevel = evidence.checks?.isCurrent == true && evidence.hasArrived
+        let isOutdated = evidence.checks.map { $0.isChange || $0.isCurrent && evidence.hasArrived } == true
         // unordered: a dictionary.
-        entry.unmerged = isLevel ? [:] : known.filter { !evidence.isMerged($0.value.version) }
-        for setback in evidence.checks?.setbacks ?? [] where entry.unmerged.count < Self.setbackLimit && !evidence.isMerged(setback.version)
-        {
+        entry.unmerged = isOutdated ? [:] : known.filter { !evidence.isMerged($0.value.version) }
+        for setback in evidence.checks?.setbacks ?? []
+        where entry.unmerged.count < CheckEvidence.failureLimit && !evidence.isMerged(setback.version) {
             entry.unmerged[setback.tag] = (setback.version, known[setback.tag]?.since ?? now)
         }
         // unordered: a set.

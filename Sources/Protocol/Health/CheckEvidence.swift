@@ -26,7 +26,7 @@ package struct CheckEvidence: Hashable, Sendable {
     package var version: UInt64 = 0
     /// The version is the latest change of health. Otherwise it is the last one of an earlier process, and may belong to any table.
     package var isChange = false
-    /// The `tag` of each result that is `unpublished`, in ascending order. Empty if the agent cannot name them all.
+    /// The `tag` of each unstored failure, drain and deregistration, in ascending order. Empty if the agent cannot name them all.
     package var failures: [UInt32] = []
     /// The latest ones that still hold, oldest first.
     package var setbacks: [Setback] = []
@@ -46,7 +46,7 @@ package struct CheckEvidence: Hashable, Sendable {
 
     package var isCurrent: Bool { state == .current }
     /// Nobody asks for this evidence, and no version carries it.
-    var isUrgent: Bool { state == .unpublished || leaves }
+    var isUrgent: Bool { state == .unpublished || leaves || !failures.isEmpty }
 
     func write(to writer: inout ByteWriter) {
         writer.writeVarint(version)

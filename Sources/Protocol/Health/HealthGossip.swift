@@ -270,8 +270,10 @@ struct HealthGossip: Sendable {
             }
             if standing != previous { entries[member]?.standing = standing }
             guard case .gone = standing, let checks = entries.values[index].checks else { continue }
-            let incarnation = context.members.place(of: member).map { context.members[$0].incarnation } ?? checks.incarnation
-            entries[member]?.missedIn = ignoresRelayedEvidence ? .max : incarnation
+            let absent = context.members.place(of: member).map { context.members[$0] }
+            // The report of a later process has overtaken the news of its start. That process has no absence to refute.
+            if let absent, absent.record.generation < stamp.generation { continue }
+            entries[member]?.missedIn = ignoresRelayedEvidence ? .max : absent?.incarnation ?? checks.incarnation
             entries[member]?.takeEvidence()
         }
     }

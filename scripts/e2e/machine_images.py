@@ -236,8 +236,8 @@ def test_instances_without_their_source(workspace: Workspace) -> None:
     wait_until(lambda: "none of the peers" in second.client().request("GET", "/v1/status").text, TIMEOUT, "the host reports why it waits")
     check_equal([host.client().request("GET", "/v1/ready").status for host in (second, third)], [503, 503], "the readiness")
     first.serve()
-    await_orders([second, third], 5)
     wait_until(lambda: all(host.client().request("GET", "/v1/ready").status == 200 for host in (second, third)), TIMEOUT, "both are ready")
+    await_orders([second, third], 5)
 
 
 def joined(workspace: Workspace, signer: PackagedAgent, name: str, *options: str) -> PackagedAgent:

@@ -97,7 +97,7 @@ def test_revert_under_writes(workspace: Workspace) -> None:
 
 
 def test_one_strict_host(workspace: Workspace) -> None:
-    """`all-hosts` on one host holds for the migrations of the others, also while that host is absent and they restart."""
+    """`all-hosts` on one host holds for those without a value, also while that host is absent and they restart."""
     first, second = cluster(workspace, 2, 3)
     second.terminate()
     second.configure("db", 'migrations = "all-hosts"')

@@ -78,8 +78,8 @@ public struct AgentConfiguration: Sendable {
         package var allowsLocalConstraints = false
         /// `db.drop_retention`
         package var dropRetention = Duration.seconds(7 * 86_400)
-        /// `db.migrations` is `"all-hosts"`.
-        package var migrationsRequireAllHosts = false
+        /// `db.migrations` is `"all-hosts"`; nil if it is not set.
+        package var migrationsRequireAllHosts: Bool?
         /// `db.version_tables`; nil for the default.
         package var versionTables: [String]?
         /// The page cache of the write connection; if nil, see `MemoryBudget`.

@@ -32,9 +32,9 @@ extension Settings {
             if let retention = try reader.retention(key) { new.database.dropRetention = retention }
         },
         Setting(
-            "db.migrations", ours: true, "\"reachable-hosts\"",
+            "db.migrations", ours: true, "\"all-hosts\"", fallback: "`\"all-hosts\"` if any host has that, else `\"reachable-hosts\"`",
             "with `\"all-hosts\"`, a [migration](../guides/migrations.md) is refused while a permanent host cannot be reached. "
-                + "It holds for the cluster if any host has it. `patina init cluster` sets it"
+                + "`patina init cluster` sets that"
         ) { (reader, key, new) throws(ConfigurationError) in
             if let choice: MigrationChoice = try reader.choice(key) { new.database.migrationsRequireAllHosts = choice == .allHosts }
         },

@@ -36,7 +36,8 @@ let startRuntime: NodeStarter = { configuration, logger in
     runtime.store.sharedSchema = SharedSchemaOptions(isEnabled: configuration.database.isSchemaShared)
     runtime.store.sharedSchema.allowsLocalConstraints = configuration.database.allowsLocalConstraints
     runtime.store.sharedSchema.dropRetention = configuration.database.dropRetention
-    runtime.store.sharedSchema.requiresAllHosts = configuration.database.migrationsRequireAllHosts
+    runtime.store.sharedSchema.requiresAllHosts = configuration.database.migrationsRequireAllHosts == true
+    runtime.followsMigrationRule = configuration.database.migrationsRequireAllHosts == nil
     if let tables = configuration.database.versionTables { runtime.store.sharedSchema.versionTables = tables }
     runtime.store.sharedSchema.host = configuration.gossip.knownName
     // Lets tests reach online rebuilds with a few rows.

@@ -155,11 +155,12 @@ final class MigrationController: Controller {
         guard !hosts.isEmpty, !claim.waivesAbsentHosts else { return nil }
         let isStrict =
             context.settings.store.sharedSchema.requiresAllHosts
-            || context.schemaPeers().contains { peer in
-                // The features of a host that has been absent since this one's start are unknown.
-                guard peer.features.isEmpty, let actor = peer.actor else { return peer.features.contains(.migrationsNeedAllHosts) }
-                return context.knownHosts.hosts[actor]?.requiresAllHosts == true
-            }
+            || context.settings.followsMigrationRule
+                && context.schemaPeers().contains { peer in
+                    // The features of a host that has been absent since this one's start are unknown.
+                    guard peer.features.isEmpty, let actor = peer.actor else { return peer.features.contains(.migrationsNeedAllHosts) }
+                    return context.knownHosts.hosts[actor]?.requiresAllHosts == true
+                }
         guard isStrict || context.view.isIsolated else { return nil }
         let text =
             "the migration was rolled back, because \(Self.list(hosts)) cannot be reached and "

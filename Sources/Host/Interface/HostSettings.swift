@@ -13,6 +13,8 @@ package struct HostSettings: Sendable {
     package var attributes = MemberAttributes()
     /// The options that users choose. Open the store with `storeOptions`.
     package var store = StoreOptions()
+    /// The host has no `db.migrations` of its own, and takes that of its strictest peer.
+    package var followsMigrationRule = false
     package var schema: [SchemaFile] = []
     /// The age at which the mark of a deleted key is purged.
     package var keyRetention = KeyValueTable.retention

@@ -16,6 +16,7 @@ extension RuntimeConfiguration {
         var host = HostSettings()
         (host.membership, host.broadcast, host.sync, host.limits) = (membership, broadcast, sync, limits)
         (host.availability, host.store, host.schema, host.health) = (availability, store, schema, healthSettings)
+        host.followsMigrationRule = followsMigrationRule
         // Only an agent prepares, and every agent has a service registry.
         host.runsServices = awaitsPreparation
         host.attributes = attributes.with(features: [.surveys, .compression, .packedDigits, .sessionDictionaries])

@@ -60,6 +60,8 @@ public struct RuntimeConfiguration: Sendable {
     public var limits = Limits()
     package var compression = CompressionSettings()
     package var healthSettings = HealthSettings()
+    /// See `HostSettings.followsMigrationRule`.
+    package var followsMigrationRule = true
     package var availability = AvailabilitySettings()
     /// The owner will call `NodeRuntime.prepare(with:)`, and the node is not ready before that.
     package var awaitsPreparation = false

@@ -193,10 +193,11 @@ import Testing
         #expect(rest(times, probe, after: -5, 0, 24, 25) == [0, 25, 1, 0] && rest(times, ttl, after: -4, 10, 30) == [30, 20, 0])
         times.expiries["up"] = Self.stop + 10_000
         #expect(rest(times, ttl, after: -5, 0, 10) == [0, 10, 0])
+        #expect(times.timeToVerify(wall: Self.stop + 10_000) == .seconds(3) && times.timeToVerify(wall: Self.stop + 60_000) == .zero)
         // A process that was killed may have had an update after it wrote the file.
         times.hasStopped = false
         #expect(times.grace(of: ttl, wall: Self.stop) == .seconds(15) && times.grace(of: ttl, wall: Self.stop + 15_000) == nil)
-        #expect(times.timeToVerify(wall: Self.stop + 10_000) == .seconds(3) && times.timeToVerify(wall: Self.stop + 60_000) == .zero)
+        #expect(times.timeToVerify(wall: Self.stop + 10_000) == .zero)
         try await withDefinitions { [times] path in
             #expect(CheckTimes.read(AgentFile(path)) == nil)
             try AgentFile(path).replace(with: times.bytes, isDurable: false)

@@ -22,6 +22,8 @@ struct CheckTimes: Equatable, Sendable {
     var runningAt: Int64
     /// The process stopped at that time, so nothing happened afterwards.
     var hasStopped = false
+    /// Its instances dropped out at the stop.
+    var hasLeft = false
     /// When the last result of each check becomes stale. Only a new result moves that time, however often the agent restarts.
     var expiries: [String: Int64] = [:]
 
@@ -31,14 +33,17 @@ struct CheckTimes: Equatable, Sendable {
         func time(_ value: JSONValue?) -> Int64 { value?.integer.flatMap { 0...latest ~= $0 ? $0 : nil } ?? 0 }
         let document = (try? JSONValue(json: file.read(limit: fileBytes))) ?? .null
         var times = CheckTimes(runningAt: time(document["running_at"]), hasStopped: document["stopped"] == .boolean(true))
+        times.hasLeft = document["left"] == .boolean(true)
         if case .object(let members)? = document["expiries"] { for member in members { times.expiries[member.key] = time(member.value) } }
         return times
     }
 
     var bytes: [UInt8] {
         let expiries = expiries.sorted { $0.key < $1.key }.map { JSONValue.Member($0.key, .integer($0.value)) }
-        return JSONValue.members(("running_at", .integer(runningAt)), ("stopped", .boolean(hasStopped)), ("expiries", .object(expiries)))
-            .json()
+        return JSONValue.members(
+            ("running_at", .integer(runningAt)), ("stopped", .boolean(hasStopped)), ("left", .boolean(hasLeft)),
+            ("expiries", .object(expiries))
+        ).json()
     }
 
     /// For how long a result is fresh.
@@ -70,6 +75,6 @@ struct CheckTimes: Equatable, Sendable {
     /// For how much longer a stale result may stand: as long as it would if the agent had not come back.
     func timeToVerify(wall: Int64) -> Duration {
         let age = Duration.milliseconds(wall - runningAt)
-        return age < .zero ? .zero : max(.zero, Self.restartTime - Self.reportingTime - age)
+        return age < .zero || !hasStopped || hasLeft ? .zero : max(.zero, Self.restartTime - Self.reportingTime - age)
     }
 }

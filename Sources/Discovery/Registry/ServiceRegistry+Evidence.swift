@@ -200,7 +200,7 @@ extension ServiceRegistry {
     func saveTimes(hasStopped: Bool) async {
         guard !checks.isEmpty, backlog.state == .current, backlog.awaited.isEmpty else { return }
         let (now, wall) = (backend.now, backend.wall)
-        var times = CheckTimes(runningAt: wall, hasStopped: hasStopped)
+        var times = CheckTimes(runningAt: wall, hasStopped: hasStopped, hasLeft: backlog.leaves)
         // unordered: a dictionary.
         for (id, check) in checks {
             // The next result of a slow probe is due that much later.

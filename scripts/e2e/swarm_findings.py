@@ -10,14 +10,14 @@ import subprocess
 
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
-KNOWN_FAULTS = {"audit-blocked": 5318, "isolation-outlasts-loss": 5271}
+KNOWN_FAULTS = {"audit-blocked": 9182, "isolation-outlasts-loss": 5271}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 7488),
     "built-ins-queued": ("dead instances are not served", 3090),
     "claims-ignored": ("dead instances are not served", 2),
     "deferred-taken-as-applied": ("reads show whole transactions", 7063),
-    "definitions-lag": ("migrations are serial or reported", 7294),
+    "definitions-lag": ("migrations are serial or reported", 8051),
     "denials-forgotten": ("stored revocations hold", 34),
     "drops-purged-alone": ("no revert is purged", 5097),
     "events-trusted": ("dead instances are not served", 169),
@@ -41,7 +41,7 @@ HOST_MUTANTS = {
     "published-before-sync": ("no write is seen before its sync", 2),
     "ranges-trusted": ("no identity is issued twice", 88),
     "ranges-used-after-wait": ("no identity is issued twice", 822),
-    "reads-unwatched": ("migrations are serial or reported", 5066),
+    "reads-unwatched": ("migrations are serial or reported", 8200),
     "ready-at-once": ("a ready host has the data", 3),
     "rebuilds-postponed": ("statements see new definitions", 5034),
     "refusal-ignored": ("a removed host changes nothing", 256),
@@ -50,7 +50,8 @@ HOST_MUTANTS = {
     "restart-renewed": ("dead instances are not served", 3082),
     "results-watched": ("templates end at the current rows", 3233),
     "revocations-ignored": ("revoked tokens stay revoked", 292),
-    "rewrites-unwatched": ("migrations are serial or reported", 7397),
+    "rewrites-unwatched": ("migrations are serial or reported", 8138),
+    "rivals-ignored": ("migrations are serial or reported", 8066),
     "rollback-ignored": ("first writes wait for peers", 684),
     "signers-by-name": ("only add-signer makes a signer", 78),
     "stream-positions-trusted": ("always events-match-query", 3810),
@@ -59,6 +60,7 @@ HOST_MUTANTS = {
     "unseen-writes-ignored": ("migrations keep or report writes", 6187),
     "unsynced-rows-read": ("no write is seen before its sync", 2),
     "updates-create-rows": ("reads show written values", 52),
+    "version-tables-ignored": ("migrations are serial or reported", 8035),
     "writes-at-once": ("first writes wait for peers", 802),
 }
 

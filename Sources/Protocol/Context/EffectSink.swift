@@ -3,6 +3,8 @@
 protocol EffectSink {
     /// Sends a reliable message and counts its bytes.
     mutating func send(_ message: [UInt8], to address: Address, as kind: Measurement.MessageClass)
+    /// Sends a datagram and counts its bytes.
+    mutating func send(datagram: [UInt8], to address: Address, as kind: Measurement.MessageClass)
     mutating func notify(_ notice: Notice)
     mutating func measure(_ measurement: Measurement)
     mutating func scheduleConfirmationTimer(at instant: Instant)

@@ -125,8 +125,10 @@ extension HealthGossip {
         guard !awaited.isEmpty, random.below(context.members.count) < Self.askerLimit else { return }
         random.shuffle(&awaited)
         let asked = awaited.prefix(Self.questionLimit)
-        for member in asked { send(.wants([member.actor]), to: member.address, context: context, into: &effects) }
-        guard let peer = random.element(of: others) else { return }
-        send(.wants(asked.map(\.actor)), to: peer.address, context: context, into: &effects)
+        var questions = asked.map { (actors: [$0.actor], to: $0.address) }
+        if let peer = random.element(of: others) { questions.append((asked.map(\.actor), peer.address)) }
+        for (actors, address) in questions {
+            for carrier in [Carrier.message, .datagram] { send(.wants(actors), to: address, by: carrier, context: context, into: &effects) }
+        }
     }
 }

@@ -101,7 +101,10 @@ extension HealthGossip {
         give(later, to: peer, now: now, context: context, into: &effects)
     }
 
-    mutating func give(_ members: [ActorID], to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+    mutating func give(
+        _ members: [ActorID], to peer: Address, by carrier: Carrier = .message, now: Instant, context: HealthContext,
+        into effects: inout some EffectSink
+    ) {
         if members.contains(actor) { refreshOwnReport(now: now, context: context) }
         var items: [HealthUpdate] = []
         var remaining = min(Self.answerBytes, limits.messageBytes) - HealthMessage.headBytes
@@ -114,7 +117,7 @@ extension HealthGossip {
             remaining -= item.size
             items.append(item)
         }
-        if !items.isEmpty { answer(.repairs(items), to: peer, now: now, context: context, into: &effects) }
+        if !items.isEmpty { answer(.repairs(items), to: peer, by: carrier, now: now, context: context, into: &effects) }
     }
 
     mutating func repair(
@@ -131,11 +134,12 @@ extension HealthGossip {
     }
 
     mutating func answer(
-        _ body: HealthMessage.Body, to peer: Address, now: Instant, context: HealthContext, into effects: inout some EffectSink
+        _ body: HealthMessage.Body, to peer: Address, by carrier: Carrier = .message, now: Instant, context: HealthContext,
+        into effects: inout some EffectSink
     ) {
         if now >= comparison.allowance.until { comparison.allowance = (Self.answerBytes, now + .seconds(1)) }
         guard comparison.allowance.bytes > 0 else { return effects.measure(.dropped(.messageBytes)) }
-        let bytes = send(body, to: peer, context: context, into: &effects)
+        let bytes = send(body, to: peer, by: carrier, context: context, into: &effects)
         comparison.allowance.bytes -= bytes
     }
 }

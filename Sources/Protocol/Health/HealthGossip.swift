@@ -51,6 +51,9 @@ struct HealthGossip: Sendable {
         }
     }
 
+    /// Messages are reliable, but wait behind the broadcasts that are queued for a peer. Datagrams overtake those.
+    enum Carrier { case message, datagram }
+
     /// The number of children per member in the tree.
     static let fanout = 4
     /// Each tree neighbour is sent at most `updateBytes` of updates, followed by a pause of `updatePause`.
@@ -111,7 +114,9 @@ struct HealthGossip: Sendable {
         askForEvidence(context: context, into: &effects)
     }
 
-    mutating func receive(_ message: HealthMessage, now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+    mutating func receive(
+        _ message: HealthMessage, by carrier: Carrier = .message, now: Instant, context: HealthContext, into effects: inout some EffectSink
+    ) {
         guard message.sender != actor, context.removals.barring(message.sender) == nil else { return }
         switch message.body {
         case .updates(let items):
@@ -120,7 +125,7 @@ struct HealthGossip: Sendable {
         case .sums(let sums): answer(sums: sums, of: message.address, now: now, context: context, into: &effects)
         case .stamps(let bits, let buckets, let stamps):
             answer(stamps, in: buckets, bits: bits, of: message.address, now: now, context: context, into: &effects)
-        case .wants(let actors): give(actors, to: message.address, now: now, context: context, into: &effects)
+        case .wants(let actors): give(actors, to: message.address, by: carrier, now: now, context: context, into: &effects)
         case .lagQuestion: answer(.lags(survey.own), to: message.address, now: now, context: context, into: &effects)
         case .lags(let lags): survey.answered(lags, by: message.sender, now: now)
         case nil: effects.measure(.skipped(.membership))
@@ -306,6 +311,8 @@ struct HealthGossip: Sendable {
             for (neighbour, isInTree) in neighbours(context) {
                 let items = (isInTree ? batch : urgent).filter { $0.informant != neighbour.actor }.map(\.item)
                 if !items.isEmpty { send(.updates(items), to: neighbour.address, context: context, into: &effects) }
+                let copies = urgent.filter { $0.informant != neighbour.actor }.map(\.item)
+                if !copies.isEmpty { send(.updates(copies), to: neighbour.address, by: .datagram, context: context, into: &effects) }
             }
         }
         guard !updates.isEmpty, !isSendScheduled else { return }
@@ -340,11 +347,18 @@ struct HealthGossip: Sendable {
         return (positions + ring).map { (context.members[peers[$0]].record, positions.contains($0)) }
     }
 
-    /// Returns the size of the message.
+    /// Returns the number of bytes sent. A datagram only repeats a message, so one that is too long is left out.
     @discardableResult
-    func send(_ body: HealthMessage.Body, to address: Address, context: HealthContext, into effects: inout some EffectSink) -> Int {
+    func send(
+        _ body: HealthMessage.Body, to address: Address, by carrier: Carrier = .message, context: HealthContext,
+        into effects: inout some EffectSink
+    ) -> Int {
         let bytes = HealthMessage(from: actor, at: context.own.record.address, body).bytes(cluster: cluster)
-        effects.send(bytes, to: address, as: .membership)
+        switch carrier {
+        case .message: effects.send(bytes, to: address, as: .membership)
+        case .datagram where bytes.count <= limits.datagramBytes: effects.send(datagram: bytes, to: address, as: .membership)
+        case .datagram: return 0
+        }
         return bytes.count
     }
 

@@ -58,6 +58,11 @@ extension Effects: EffectSink {
         append(.measure(.sent(kind, bytes: message.count)))
     }
 
+    mutating func send(datagram: [UInt8], to address: Address, as kind: Measurement.MessageClass) {
+        append(.sendDatagram(to: address, bytes: datagram))
+        append(.measure(.sent(kind, bytes: datagram.count)))
+    }
+
     mutating func notify(_ notice: Notice) { append(.notify(notice)) }
     mutating func measure(_ measurement: Measurement) { append(.measure(measurement)) }
     mutating func scheduleConfirmationTimer(at instant: Instant) { append(.schedule(.node(.confirmation), at: instant)) }

@@ -115,13 +115,13 @@ extension Node {
     }
 
     /// - Parameter reader: positioned after the envelope.
-    mutating func receiveHealth(_ reader: ByteReader, from sender: Address, now: Instant, into effects: inout Effects) {
+    mutating func receiveHealth(_ reader: ByteReader, from sender: Address, isDatagram: Bool, now: Instant, into effects: inout Effects) {
         effects.append(.measure(.received(.membership, bytes: Envelope.overhead + reader.remaining)))
         guard let context = healthContext else { return }
         do throws(MalformedInput) {
             let message = try HealthMessage(from: reader)
             let known = healthGossip?.entries.count
-            healthGossip?.receive(message, now: now, context: context, into: &effects)
+            healthGossip?.receive(message, by: isDatagram ? .datagram : .message, now: now, context: context, into: &effects)
             if healthGossip?.entries.count != known { removalState.requestReview(at: now) }
         } catch {
             effects.append(.notify(.malformed(from: sender, reason: "a health message: \(error)")))

@@ -282,7 +282,7 @@ public struct Node {
         case nil where envelope.kind == RemovalNotice.kind: receiveRemovalNotice(reader, from: sender, now: now, into: &effects)
         case nil where envelope.kind == LeaseMessage.kind: receiveLeaseMessage(reader, from: sender, into: &effects)
         case nil where envelope.kind == HealthMessage.kind && healthGossip != nil:
-            receiveHealth(reader, from: sender, now: now, into: &effects)
+            receiveHealth(reader, from: sender, isDatagram: isDatagram, now: now, into: &effects)
         case nil:
             effects.append(.measure(.received(.unknown, bytes: bytes.count)))
             effects.append(.measure(.skipped(.unknown)))

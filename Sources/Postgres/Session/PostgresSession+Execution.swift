@@ -239,6 +239,13 @@ extension PostgresSession {
 
     // MARK: DDL
 
+    /// The number of migrations that the client can have seen. Queries see a migration's rows shortly before its schema is published.
+    func visibleMigrations() throws -> UInt64 {
+        if let handle = transaction.handle { return handle.schema.migrations }
+        _ = try sql.awaitSchemaRevision()
+        return sql.migrations
+    }
+
     /// A migration tool reads its version table at the start of the block. After another host's migration, it would repeat that one.
     private func checkMigrations() throws {
         guard let known = transaction.migrations, known != schema.migrations else { return }
@@ -248,7 +255,7 @@ extension PostgresSession {
 
     /// DDL that has waited behind other DDL is translated again, unless that was a migration, which it might repeat.
     private func define(_ entry: ParseTree.Entry) throws -> StatementOutcome {
-        let migrations = schema.migrations
+        let migrations = try visibleMigrations()
         do { return try translateAndDefine(entry) } catch let error as StoreError where error == .outdatedPlan {
             try takeWriter()
             guard schema.migrations == migrations else { throw error }

@@ -118,7 +118,7 @@ extension PostgresSession {
         case "TRANS_STMT_BEGIN", "TRANS_STMT_START":
             if transaction.isExplicit { warn("25001", "there is already a transaction in progress") }
             transaction.block = .explicit
-            transaction.migrations = transaction.migrations ?? sql.migrations
+            transaction.migrations = try transaction.migrations ?? visibleMigrations()
             for (name, value) in try Self.characteristics(node.nodes("options")) { try setCharacteristic(name, to: value) }
             try beginDeclaredMigration()
             return .done(node.string("kind") == "TRANS_STMT_BEGIN" ? "BEGIN" : "START TRANSACTION")
@@ -163,7 +163,7 @@ extension PostgresSession {
         if commits { try commit() } else { endTransaction(isCommitted: false) }
         if chains {
             openTransaction(.explicit)
-            transaction.migrations = sql.migrations
+            transaction.migrations = try visibleMigrations()
             (transaction.isolation, transaction.isReadOnly) = (isolation, isReadOnly)
             try beginDeclaredMigration()
         }

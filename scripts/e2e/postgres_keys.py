@@ -109,6 +109,32 @@ def test_type_change_of_a_referenced_key(workspace: Workspace) -> None:
         "ALTER TABLE f ALTER a TYPE real, ALTER b TYPE real", ("INSERT INTO f VALUES (1, 2)", "23503"))
 
 
+def test_random_choices_are_made_once(workspace: Workspace) -> None:
+    """A subquery chooses its rows once, and a LATERAL one once for each outer row, however SQLite uses the indexes."""
+    session = Session(start(workspace).port)
+    expect(
+        session,
+        "CREATE TABLE t (id int PRIMARY KEY, w int); INSERT INTO t SELECT g, g % 7 FROM generate_series(1, 10) g",
+        "CREATE TABLE u (id int PRIMARY KEY, t int); CREATE INDEX ON u (t)",
+        "INSERT INTO u SELECT g, g % 10 + 1 FROM generate_series(1, 50) g")
+    one, pairs = "(SELECT id FROM t ORDER BY random() LIMIT 1)", "(id, w) IN (SELECT id, w FROM t ORDER BY random() LIMIT 4)"
+    lateral = "LATERAL (SELECT id FROM u b WHERE b.t = t.id ORDER BY random() LIMIT 1) x"
+    link = "u.id = x.id AND u.t = t.id"
+    for sql, count in [
+        (f"SELECT 1 FROM t WHERE {pairs}", 4), (f"UPDATE t SET w = w WHERE {pairs} RETURNING 1", 4),
+        (f"DELETE FROM t WHERE {pairs} RETURNING 1", 4), (f"SELECT 1 FROM (SELECT t, count(*) FROM u GROUP BY t) g WHERE t = {one}", 1),
+        ("SELECT DISTINCT k FROM (SELECT (SELECT random()) k FROM (SELECT id FROM t UNION ALL SELECT id FROM u) a) b", 1),
+        (f"SELECT 1 FROM t, {lateral}, u WHERE {link}", 10), (f"SELECT 1 FROM t CROSS JOIN {lateral} JOIN u ON {link}", 10),
+        ("SELECT DISTINCT k FROM t, LATERAL (SELECT gen_random_uuid() k, t.id) x, generate_series(1, 3)", 10),
+        (f"UPDATE u SET t = 0 FROM t, {lateral} WHERE {link} RETURNING 1", 10),
+        (f"DELETE FROM u USING t, {lateral} WHERE {link} RETURNING 1", 10),
+    ] * 5:
+        expect(session, "BEGIN")
+        answer = session.run(sql)
+        check_equal(answer.code or len(answer.rows), count, f"{sql} ({answer.message})")
+        expect(session, "ROLLBACK")
+
+
 def test_copy_of_a_child_before_its_parent(workspace: Workspace) -> None:
     session = Session(start(workspace).port)
     expect(session, "CREATE TABLE staff (id int PRIMARY KEY, boss int REFERENCES staff, note text)")

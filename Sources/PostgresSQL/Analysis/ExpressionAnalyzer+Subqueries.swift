@@ -18,6 +18,9 @@ extension ExpressionAnalyzer {
             let kind = Term.Kind.subquery(sql.pieces, source: node, references: inner.outerReferences)
             return Term(kind, sql.terms, type: type, at: node.position, fields: fields, traits: traits)
         }
+        // SQLite copies a condition for an index or into a subquery of FROM, and each copy would have its own result.
+        let runsOnce = !traits.isEmpty && inner.outerReferences.isEmpty
+        func single(_ sql: String) -> String { runsOnce ? "(\(translation.plans.materialized("SELECT \(sql) AS c0")))" : sql }
         if let pick {
             guard plan.outputs.count == pick.count else {
                 throw failure("42601", "number of columns does not match number of values", at: node.position)
@@ -30,13 +33,14 @@ extension ExpressionAnalyzer {
         case "EXISTS_SUBLINK":
             // SQLite drops DISTINCT inside EXISTS, although it matters for an OFFSET.
             if plan.isDistinct, plan.limit != nil { plan = translation.plans.wrapping(plan) }
-            return result("EXISTS (\(translation.plans.sql(plan, keepsStored: true)))", .bool)
+            let sql = single("EXISTS (\(translation.plans.sql(plan, keepsStored: true)))")
+            return result("\(sql)", .bool)
         case "EXPR_SUBLINK":
             let (value, sql) = (try onlyOutput(of: plan, node), translation.plans.sql(plan))
-            return result("\(plan.hasAtMostOneRow ? "(\(sql))" : emitter.onlyValue(of: sql))", value.type, fields: value.fields)
+            return result("\(single(plan.hasAtMostOneRow ? "(\(sql))" : emitter.onlyValue(of: sql)))", value.type, fields: value.fields)
         case "ARRAY_SUBLINK":
             let (sql, type) = try collected(plan, node)
-            return result("\(sql)", type)
+            return result("\(single(sql))", type)
         case "ANY_SUBLINK", "ALL_SUBLINK":
             let left = try term(node.child("testexpr"))
             let name = node.has("operName") ? try operatorName(node.strings("operName"), node) : "="
@@ -56,11 +60,12 @@ extension ExpressionAnalyzer {
                     }
                 }
                 let keys = try zip(indexed, tests).map { try $0?.term ?? $1.arguments[0].key() }
-                return result("((\(keys)) \(isAll ? "NOT IN" : "IN") (\(translation.plans.sql(plan))))", .bool).with(at: left.position)
+                let rows = runsOnce ? translation.plans.materialized(translation.plans.sql(plan)) : translation.plans.sql(plan)
+                return result("((\(keys)) \(isAll ? "NOT IN" : "IN") (\(rows)))", .bool).with(at: left.position)
             }
             guard !left.isRow, !plan.outputs[0].term.type.isArray else { throw node.unsupported("this comparison with a subquery") }
             let (sql, type) = try collected(plan, node)
-            return try quantified(name, refreshed(left), result("\(sql)", type), isAll: isAll, isFilter: false, at: node.position)
+            return try quantified(name, refreshed(left), result("\(single(sql))", type), isAll: isAll, isFilter: false, at: node.position)
         case let kind: throw node.unsupported("a subquery of the kind \(kind)")
         }
     }

@@ -25,17 +25,18 @@ struct FromAnalyzer {
 
     /// Returns the SQL, or nil for an empty list. Entries that the level already has, such as the target of an UPDATE, stay first.
     func clause(_ nodes: [ParseNode]) throws -> String? {
-        var (parts, entries) = ([String](), [RangeEntry]())
+        var (sql, entries) = (String?.none, [RangeEntry]())
         // PostgreSQL turns EXISTS into a join.
         let isJoined = nodes.count > 1 || !level.entries.isEmpty || level.isExistenceTest
         for node in nodes {
+            let separator = level.itemSeparator
             let item = try item(node, preceding: entries, isJoined: isJoined)
             try checkNames(level.entries + entries, item.entries)
-            parts.append(parts.isEmpty || !item.extendsLeft ? item.sql : try parenthesized(item, node))
+            sql = try sql.map { try $0 + separator + (item.extendsLeft ? parenthesized(item, node) : item.sql) } ?? item.sql
             entries += item.entries
         }
         level.entries += entries
-        return parts.isEmpty ? nil : parts.joined(separator: ", ")
+        return sql
     }
 
     private func checkNames(_ left: [RangeEntry], _ right: [RangeEntry]) throws {
@@ -55,13 +56,12 @@ struct FromAnalyzer {
     private func item(_ node: ParseNode, preceding: [RangeEntry], isJoined: Bool = true) throws -> Item {
         let volatileUses = translation.volatileUses
         var item = try plainItem(node, preceding: preceding)
-        guard let alias = item.computedAlias, translation.volatileUses > volatileUses, !item.isLateral, isJoined || item.isFunction else {
-            return item
+        guard let alias = item.computedAlias, translation.volatileUses > volatileUses else { return item }
+        if item.isLateral {
+            level.hasVolatileLateral = true
+        } else if isJoined || item.isFunction {
+            (item.sql, item.isFunction) = ("(\(plans.materialized("SELECT * FROM " + item.sql))) AS \(alias)", false)
         }
-        let name = plans.newAlias()
-        (item.sql, item.isFunction) = (
-            "(WITH \(name) AS MATERIALIZED (SELECT * FROM \(item.sql)) SELECT * FROM \(name)) AS \(alias)", false
-        )
         return item
     }
 
@@ -261,6 +261,7 @@ struct FromAnalyzer {
         try node.allow("jointype", "isNatural", "larg", "rarg", "usingClause", "join_using_alias", "quals", "alias")
         let kind = String(node.string("jointype")?.dropFirst("JOIN_".count) ?? "")
         var left = try item(node.child("larg"), preceding: preceding)
+        let keyword = kind == "INNER" && level.hasVolatileLateral ? "CROSS" : kind
         var right = try item(node.child("rarg"), preceding: preceding + left.entries)
         try checkNames(left.entries, right.entries)
         let extendsLeft = kind == "RIGHT" || kind == "FULL"
@@ -299,7 +300,7 @@ struct FromAnalyzer {
         let link = conditions.isEmpty ? nil : IndexedFilter(translation: translation).rewrite(join: Term.joining(conditions, with: "AND"))
         let condition = link.map { " ON " + plans.terms.sql($0) } ?? ""
         return Item(
-            sql: "\(left.sql) \(kind) JOIN \(right.isJoin ? try parenthesized(right, node) : right.sql)\(condition)",
+            sql: "\(left.sql) \(keyword) JOIN \(right.isJoin ? try parenthesized(right, node) : right.sql)\(condition)",
             entries: node.has("alias") ? [try Self.aliased(joined, node.node("alias"))] : entries.filter { $0.name != nil } + [joined],
             isJoin: true, extendsLeft: extendsLeft || left.extendsLeft, isLateral: left.isLateral || right.isLateral)
     }

@@ -87,6 +87,8 @@ final class QueryLevel {
     var windows: [ParseNode] = []
     /// Whether the query is the operand of EXISTS.
     var isExistenceTest = false
+    /// Whether FROM has a volatile LATERAL item so far. The later items must be inner loops, or SQLite would run it for their rows too.
+    var hasVolatileLateral = false
     /// The columns of enclosing queries that this query or its subqueries use.
     private(set) var outerReferences: [Term] = []
 
@@ -94,6 +96,9 @@ final class QueryLevel {
         self.parent = parent
         depth = parent.map { $0.depth + 1 } ?? 0
     }
+
+    /// What precedes the next item of FROM. SQLite never reorders a CROSS JOIN.
+    var itemSeparator: String { hasVolatileLateral ? " CROSS JOIN " : ", " }
 
     private var chain: some Sequence<QueryLevel> { sequence(first: self) { $0.parent } }
 

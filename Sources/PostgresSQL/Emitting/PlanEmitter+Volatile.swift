@@ -2,6 +2,12 @@ import PatinaPostgresTypes
 
 /// Makes SQLite call volatile functions as often as PostgreSQL does, and in the same order.
 extension PlanEmitter {
+    /// The query's rows, which SQLite computes once unless they depend on an outer query. All copies that its planner makes share them.
+    func materialized(_ query: String) -> String {
+        let name = newAlias()
+        return "WITH \(name) AS MATERIALIZED (\(query)) SELECT * FROM \(name)"
+    }
+
     /// Computes each volatile key of GROUP BY once for each row, as a column of a joined function. SQLite would compute the key again
     /// wherever the grouped query uses it.
     func joinVolatileGroups(_ plan: inout SelectPlan) throws {
@@ -57,7 +63,7 @@ extension PlanEmitter {
 }
 
 extension Term {
-    /// Whether each evaluation may call a volatile function again. SQLite runs an uncorrelated subquery only once.
+    /// Whether each evaluation may call a volatile function again. An uncorrelated subquery is materialized.
     var callsVolatileFunction: Bool {
         traits.contains(.volatile) && first { $0.isVolatileCall || $0.isCorrelatedSubquery && $0.traits.contains(.volatile) } != nil
     }

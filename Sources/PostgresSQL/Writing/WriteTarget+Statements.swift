@@ -13,6 +13,8 @@ extension WriteTarget {
         let set = setClause(try assignments(node.nodes("targetList")))
         // With a FROM clause, SQLite computes all new values first. Otherwise a subquery would see the rows that are already changed.
         if from == nil, mentions > 1 { from = "(SELECT 1) AS \(translation.plans.newAlias())" }
+        // SQLite could loop over the target outside of the LATERAL item. A full join, which adds no row, makes it compute FROM first.
+        if level.hasVolatileLateral { from?.append(" FULL JOIN (SELECT 1 WHERE 0) AS \(translation.plans.newAlias()) ON 0") }
         let body = "UPDATE \(name) \(set)\(from.map { " FROM " + $0 } ?? "")\(filter)\(returning.sql)"
         return StatementParts(command: .update, commonTables: commonTables, body: body, outputs: returning.outputs)
     }
@@ -25,7 +27,7 @@ extension WriteTarget {
         if using != nil || mentions > 1 {
             // The inner mention of the table hides the outer one, so the subquery finds all rows before any is deleted.
             let key = physicalKey.map { "\(name).\(quoted($0))" }.joined(separator: ", ")
-            filter = " WHERE (\(key)) IN (SELECT \(key) FROM \(using.map { $0 + ", " } ?? "")\(name)\(filter))"
+            filter = " WHERE (\(key)) IN (SELECT \(key) FROM \(using.map { $0 + level.itemSeparator } ?? "")\(name)\(filter))"
         }
         let returning = try returning(node)
         return StatementParts(

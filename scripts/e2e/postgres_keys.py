@@ -109,17 +109,17 @@ def test_type_change_of_a_referenced_key(workspace: Workspace) -> None:
         "ALTER TABLE f ALTER a TYPE real, ALTER b TYPE real", ("INSERT INTO f VALUES (1, 2)", "23503"))
 
 
-def test_random_choices_are_made_once(workspace: Workspace) -> None:
-    """A subquery chooses its rows once, and a LATERAL one once for each outer row, however SQLite uses the indexes."""
+def test_how_often_random_choices_are_made(workspace: Workspace) -> None:
+    """A subquery chooses once, a LATERAL one for each outer row, and a condition for each joined row, whatever SQLite's plan is."""
     session = Session(start(workspace).port)
     expect(
         session,
         "CREATE TABLE t (id int PRIMARY KEY, w int); INSERT INTO t SELECT g, g % 7 FROM generate_series(1, 10) g",
-        "CREATE TABLE u (id int PRIMARY KEY, t int); CREATE INDEX ON u (t)",
+        "CREATE TABLE u (id int PRIMARY KEY, t int); CREATE INDEX ON u (t); CREATE SEQUENCE s",
         "INSERT INTO u SELECT g, g % 10 + 1 FROM generate_series(1, 50) g")
     one, pairs = "(SELECT id FROM t ORDER BY random() LIMIT 1)", "(id, w) IN (SELECT id, w FROM t ORDER BY random() LIMIT 4)"
     lateral = "LATERAL (SELECT id FROM u b WHERE b.t = t.id ORDER BY random() LIMIT 1) x"
-    link = "u.id = x.id AND u.t = t.id"
+    link, half = "u.id = x.id AND u.t = t.id", "nextval('s') % 2 = 0"
     for sql, count in [
         (f"SELECT 1 FROM t WHERE {pairs}", 4), (f"UPDATE t SET w = w WHERE {pairs} RETURNING 1", 4),
         (f"DELETE FROM t WHERE {pairs} RETURNING 1", 4), (f"SELECT 1 FROM (SELECT t, count(*) FROM u GROUP BY t) g WHERE t = {one}", 1),
@@ -128,6 +128,10 @@ def test_random_choices_are_made_once(workspace: Workspace) -> None:
         ("SELECT DISTINCT k FROM t, LATERAL (SELECT gen_random_uuid() k, t.id) x, generate_series(1, 3)", 10),
         (f"UPDATE u SET t = 0 FROM t, {lateral} WHERE {link} RETURNING 1", 10),
         (f"DELETE FROM u USING t, {lateral} WHERE {link} RETURNING 1", 10),
+        (f"SELECT 1 FROM t, u WHERE t.id = 1 AND {half}", 25), (f"SELECT 1 FROM t JOIN u ON t.id = 1 AND {half}", 25),
+        (f"SELECT 1 FROM (SELECT u.id FROM t, u WHERE t.id = 1) x WHERE {half}", 25),
+        (f"UPDATE u SET t = 0 FROM t WHERE t.id = 1 AND {half} RETURNING 1", 25), (f"UPDATE u SET t = 0 WHERE {half} RETURNING 1", 25),
+        (f"DELETE FROM u USING t WHERE t.id = 1 AND {half} RETURNING 1", 25), (f"DELETE FROM u WHERE {half} RETURNING 1", 25),
     ] * 5:
         expect(session, "BEGIN")
         answer = session.run(sql)

@@ -297,8 +297,9 @@ struct FromAnalyzer {
         var entries = left.entries + right.entries
         if let alias = node.node("join_using_alias") { entries.append(RangeEntry(name: alias.string("aliasname"), columns: merged)) }
         for index in entries.indices { entries[index].needsQualifier = true }
-        let link = conditions.isEmpty ? nil : IndexedFilter(translation: translation).rewrite(join: Term.joining(conditions, with: "AND"))
-        let condition = link.map { " ON " + plans.terms.sql($0) } ?? ""
+        let link = conditions.isEmpty ? nil : Term.joining(conditions, with: "AND")
+        let (rest, sampling) = kind == "INNER" ? try plans.sampling(link, depth: level.depth) : (link, "")
+        let condition = (rest.map { " ON " + plans.terms.sql(IndexedFilter(translation: translation).rewrite(join: $0)) } ?? "") + sampling
         return Item(
             sql: "\(left.sql) \(keyword) JOIN \(right.isJoin ? try parenthesized(right, node) : right.sql)\(condition)",
             entries: node.has("alias") ? [try Self.aliased(joined, node.node("alias"))] : entries.filter { $0.name != nil } + [joined],

@@ -23,8 +23,7 @@ struct IndexedSelect {
     /// SQLite takes `min` or `max` from an index only if it is the query's one aggregate, so each gets a subquery.
     func separateExtremes(in plan: inout SelectPlan, of node: ParseNode) {
         guard plan.traits.subtracting(.collation) == .aggregate, plan.groups.isEmpty, plan.having == nil, plan.order.isEmpty,
-            plan.filter.map({ !$0.traits.contains(.volatile) && !$0.hasSubquery }) ?? true,
-            node.nodes("fromClause").map(\.kind) == ["RangeVar"]
+            plan.filter?.hasSubquery != true, node.nodes("fromClause").map(\.kind) == ["RangeVar"], translation.volatileUses == 0
         else { return }
         func aggregates(in term: Term) -> [Term] { if case .aggregate = term.kind { [term] } else { term.arguments.flatMap(aggregates) } }
         let calls = plan.projected.flatMap(aggregates)

@@ -43,6 +43,10 @@ struct SimpleSelect {
             return join
         }
         let wantsFirstRows = !isGrouped && !plan.order.isEmpty && node.has("limitCount")
+        if let from = plan.from, !readsOneTable(filter: plan.filter) {
+            let sampling = try plans.sampling(plan.filter, depth: level.depth)
+            (plan.from, plan.filter) = (from + sampling.join, sampling.rest)
+        }
         plan.filter = plan.filter.map(IndexedFilter(translation: translation, wantsFirstRows: wantsFirstRows).rewrite(_:))
 
         // The keys of DISTINCT ON travel as extra outputs while the plan is rewritten.
@@ -55,6 +59,12 @@ struct SimpleSelect {
         indexed.useKeys(in: &plan)
         indexed.separateExtremes(in: &plan, of: node)
         return plan
+    }
+
+    /// Whether SQLite needs only one loop. It may turn a view or an EXISTS into a join.
+    private func readsOneTable(filter: Term?) -> Bool {
+        node.nodes("fromClause").map(\.kind) == ["RangeVar"] && level.entries.first?.columns.first?.term.source?.isSelected == false
+            && filter?.hasSubquery != true
     }
 
     /// A key of ORDER BY, GROUP BY or DISTINCT ON. An untyped output that it refers to becomes a text.

@@ -8,6 +8,18 @@ extension PlanEmitter {
         return "WITH \(name) AS MATERIALIZED (\(query)) SELECT * FROM \(name)"
     }
 
+    /// Splits off the conditions such as `random() < 0.1`, which use no column of the query. SQLite would test them in the outermost loop
+    /// of a join, and so keep or drop whole groups of rows.
+    /// - Returns: The other conditions, and a join that applies these to each row of the items before it.
+    func sampling(_ filter: Term?, depth: Int) throws -> (rest: Term?, join: String) {
+        func isSampling(_ term: Term) -> Bool { term.callsVolatileFunction && term.depths?.upperBound != depth }
+        guard let conditions = filter?.conjuncts, conditions.contains(where: isSampling) else { return (filter, "") }
+        let (test, others) = (Term.joining(conditions.filter(isSampling), with: "AND"), conditions.filter { !isSampling($0) })
+        let (identity, alias) = (BoundFunction("sample", [.bool], .bool) { $0[0] }, newAlias())
+        let source = try terms.rows(of: [(identity, [test])], at: test.position)
+        return (others.isEmpty ? nil : Term.joining(others, with: "AND"), " CROSS JOIN \(source) AS \(alias) ON \(alias).c0")
+    }
+
     /// Computes each volatile key of GROUP BY once for each row, as a column of a joined function. SQLite would compute the key again
     /// wherever the grouped query uses it.
     func joinVolatileGroups(_ plan: inout SelectPlan) throws {

@@ -105,7 +105,7 @@ struct ConflictAnalyzer {
         let keyCheck = rows.hasAtMostOneRow ? nil : checkMovedKeys(in: &assignments, excluded: excluded)
         if target.marksUpserts { assignments[0].value = UpsertMarker.marking(assigned: assignments[0].value) }
         let set = target.setClause(assignments)
-        let filter = try keyCheck.map(whereClause(after:)) ?? target.whereClause(node)
+        let filter = try keyCheck.map(whereClause(after:)) ?? target.whereClause(target.condition(of: node))
         guard target.mentions == mentions else { throw node.unsupported("a subquery in ON CONFLICT that reads the changed table") }
         return " ON CONFLICT \(conflictTarget)DO UPDATE \(set)\(filter)"
     }
@@ -126,7 +126,7 @@ struct ConflictAnalyzer {
     }
 
     private func whereClause(after check: Term) throws -> String {
-        let condition = try node.node("whereClause").map { try target.expressions("WHERE").condition($0) }
+        let condition = try target.condition(of: node)
         return " WHERE " + emitter.sql(condition.map { Term(sql: "CASE WHEN \(check) THEN \($0) END") } ?? check)
     }
 

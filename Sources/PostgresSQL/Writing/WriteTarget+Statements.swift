@@ -7,12 +7,13 @@ extension WriteTarget {
         try node.allow("relation", "targetList", "whereClause", "fromClause", "returningList", "withClause")
         level.entries = [entry.reading(relation)]
         var from = try FromAnalyzer(translation: translation, level: level).clause(node.nodes("fromClause"))
-        let filter = try whereClause(node)
+        let (filter, sampling) = try sampledWhereClause(node)
         // RETURNING sees the new values, about which nothing is assumed.
         let returning = try level.seeing([entry] + level.entries.dropFirst()) { try self.returning(node) }
         let set = setClause(try assignments(node.nodes("targetList")))
         // With a FROM clause, SQLite computes all new values first. Otherwise a subquery would see the rows that are already changed.
-        if from == nil, mentions > 1 { from = "(SELECT 1) AS \(translation.plans.newAlias())" }
+        if from == nil, mentions > 1 || !sampling.isEmpty { from = "(SELECT 1) AS \(translation.plans.newAlias())" }
+        from?.append(sampling)
         // SQLite could loop over the target outside of the LATERAL item. A full join, which adds no row, makes it compute FROM first.
         if level.hasVolatileLateral { from?.append(" FULL JOIN (SELECT 1 WHERE 0) AS \(translation.plans.newAlias()) ON 0") }
         let body = "UPDATE \(name) \(set)\(from.map { " FROM " + $0 } ?? "")\(filter)\(returning.sql)"
@@ -23,20 +24,27 @@ extension WriteTarget {
         try node.allow("relation", "usingClause", "whereClause", "returningList", "withClause")
         level.entries = [entry.reading(relation)]
         let using = try FromAnalyzer(translation: translation, level: level).clause(node.nodes("usingClause"))
-        var filter = try whereClause(node)
-        if using != nil || mentions > 1 {
+        var (filter, sampling) = try sampledWhereClause(node)
+        if using != nil || mentions > 1 || !sampling.isEmpty {
             // The inner mention of the table hides the outer one, so the subquery finds all rows before any is deleted.
             let key = physicalKey.map { "\(name).\(quoted($0))" }.joined(separator: ", ")
-            filter = " WHERE (\(key)) IN (SELECT \(key) FROM \(using.map { $0 + level.itemSeparator } ?? "")\(name)\(filter))"
+            let rows = "SELECT \(key) FROM \(using.map { $0 + level.itemSeparator } ?? "")\(name)\(sampling)\(filter)"
+            filter = " WHERE (\(key)) IN (\(translation.volatileUses > 0 ? translation.plans.materialized(rows) : rows))"
         }
         let returning = try returning(node)
         return StatementParts(
             command: .delete, commonTables: commonTables, body: "DELETE FROM \(name)\(filter)\(returning.sql)", outputs: returning.outputs)
     }
 
-    func whereClause(_ node: ParseNode) throws -> String {
-        guard let clause = node.node("whereClause") else { return "" }
-        return " WHERE " + emitter.sql(IndexedFilter(translation: translation).rewrite(try expressions("WHERE").condition(clause)))
+    func condition(of node: ParseNode) throws -> Term? { try node.node("whereClause").map { try expressions("WHERE").condition($0) } }
+
+    func whereClause(_ condition: Term?) -> String {
+        condition.map { " WHERE " + emitter.sql(IndexedFilter(translation: translation).rewrite($0)) } ?? ""
+    }
+
+    private func sampledWhereClause(_ node: ParseNode) throws -> (clause: String, join: String) {
+        let (rest, join) = try translation.plans.sampling(condition(of: node), depth: level.depth)
+        return (whereClause(rest), join)
     }
 
     /// The tables that TRUNCATE empties, each before those that it references.

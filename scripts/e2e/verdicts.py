@@ -244,6 +244,50 @@ def unmeasured() -> dict[str, tuple[str, Document]]:
     }
 
 
+def with_built_in_workload(scenario: Document) -> Document:
+    return in_sqlite(scenario) | {"workload": [{"kind": "upsert", "table": "users", "rate": "10/s"}]}
+
+
+def test_migrations_beside_built_in_workloads(workspace: Workspace) -> None:
+    """A migration must run on all of its nodes with any workload, and a skipped one does not hide a later error."""
+    crash, add = {"kind": "crash", "select": "*", "at": "4s", "for": "2s"}, "ALTER TABLE users ADD note text"
+    partial = with_built_in_workload(users(crash | {"select": "node:1"}, ddl("node:0,1", "5s", add)))
+    hidden = with_built_in_workload(users(crash, ddl("1 random", "5s", add), ddl("node:0", "8s", "DROP TABLE absent")))
+    whole = with_built_in_workload(users(crash | {"select": "node:1"}, ddl("node:0,2", "5s", add)))
+    check_verdicts(workspace, "sim run", {"some nodes": ("none", partial), "a hidden error": ("none", hidden), "all": ("passed", whole)})
+    never = with_built_in_workload(users(crash, ddl("node:1", "5s", add))) | {"swarm": {"vary": ["topology.nodes 3..4"]}}
+    check_equal(report(workspace, "sim swarm", never, "--seeds", 2)["verdict"], "none", "a swarm whose migration never runs")
+
+
+def test_checks_that_were_not_evaluated(workspace: Workspace) -> None:
+    """The implicit checks do not pass an application in place of its own."""
+    cut = {"id": "cut", "kind": "partition", "sides": [["node:1"], ["rest"]], "at": "500ms"}
+    other = {"always": "queues-bounded"}
+    late = {"eventually": "converged", "after": "cut.end + 10s", "within": "1s"}
+    latency = {"metric": "propagation.p99_ms", "at_most": 100}
+    check_verdicts(workspace, "sim run", {
+        "a deadline after the end": ("none", in_sqlite(users(cut)) | {"check": [late, other]}),
+        "writes that never arrive": ("none", in_sqlite(users(cut | {"for": "forever"})) | {"check": [latency, other]}),
+        "no stall": ("passed", in_sqlite(users()) | {"check": [{"metric": "sync.stalled_ms", "at_most": 100}]}),
+    })
+    only_simulated = in_sqlite(users()) | {"run": {"duration": "5s"}, "check": [{"always": "matches-oracle"}]}
+    check_verdicts(workspace, "live run", {"no check that agents support": ("none", only_simulated)})
+
+
+def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
+    """A swarm does not pass by the seeds that have dropped a fault, also if it is sharded."""
+    def verdict(command: str, scenario: Document, *options: object) -> str:
+        return str(report(workspace, command, scenario, "--seeds", 8, *options)["verdict"])
+
+    sound, void = (users(ddl("node:0", at, "ALTER TABLE users ADD note text")) | {"swarm": {"vary": ["fault.*"]}} for at in ("5s", "500ms"))
+    check_equal((verdict("sim swarm", sound), verdict("sim swarm", void)), ("passed", "none"), "swarms that drop a migration")
+    for name, scenario, code in (("sound", sound, 0), ("void", void, 2)):
+        for shard in (1, 2):
+            verdict("sim swarm", scenario, "--shard", f"{shard}/2", "--out", f"{name}-{shard}")
+        merge = [workspace.patina, "sim", "merge", f"{name}-1/swarm.json"]
+        run([*merge, f"{name}-2/swarm.json"], cwd=workspace.directory, expect=code)
+
+
 def test_unmeasured_checks(workspace: Workspace) -> None:
     """A check does not pass for lack of a metric, a column or a comparable value."""
     other = in_sqlite(users()) | {"check": [{"metric": "host.reported_losses", "at_most": 0}, {"always": "queues-bounded"}]}

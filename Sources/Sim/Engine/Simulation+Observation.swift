@@ -87,6 +87,7 @@ extension Simulation {
         if let first = referee.checks.firstViolation { referee.recorder?.violated(at: first) }
         let numbers = ReportMetrics.all.compactMap { SimulationReport.Metric($0, of: referee.metrics) }
         var results = referee.checks.results(metrics: numbers) + own
+        referee.requireOwnChecks(in: &results)
         if let first = stores.failures.first {
             // An implicit check: a store error that no fault explains invalidates the run.
             results.append(

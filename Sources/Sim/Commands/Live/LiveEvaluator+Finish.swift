@@ -48,6 +48,7 @@ extension LiveEvaluator {
             results[index].valid = true
             results[index].detail = "not evaluated: \(reason)"
         }
+        referee.requireOwnChecks(in: &results) { unevaluated($0) == nil }
         results += evidence.rules?.results(in: self, hasWrites: referee.hasWrites) ?? []
         let uncertain = errorAnalysis.uncertain(
             results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)

@@ -45,6 +45,9 @@ public struct SwarmReport: Hashable, Sendable {
     /// The number of runs without a verdict.
     package var unevaluatedRuns: UInt64 = 0
 
+    /// For each of the file's faults that some seed has kept, the number of those seeds that have a verdict. Sorted by ID.
+    var faultVerdicts: [Coverage] = []
+
     package struct UnevaluatedCheck: Hashable, Sendable {
         package var check: String
         package var seeds: UInt64
@@ -93,7 +96,11 @@ public struct SwarmReport: Hashable, Sendable {
     }
 
     /// Whether every `sometimes` occurred is `isCovered`.
-    public var verdict: SimulationReport.Verdict { .init(passed: runs - min(runs, unevaluatedRuns), failed: failuresCount) }
+    public var verdict: SimulationReport.Verdict {
+        .init(passed: untestedFaults.isEmpty ? runs - min(runs, unevaluatedRuns) : 0, failed: failuresCount)
+    }
+    /// Once all seeds have run, the faults with which none has a verdict. The seeds that dropped such a fault cannot pass the swarm.
+    package var untestedFaults: [String] { isComplete ? faultVerdicts.filter { $0.seeds == 0 }.map(\.check) : [] }
     /// True if no seed failed, and some seed passed. A shard may also have no seeds.
     public var valid: Bool { verdict == .passed || runs == 0 && failuresCount == 0 }
     public var isComplete: Bool { runs == count && UInt64(shards.count) == shardCount }
@@ -134,8 +141,16 @@ public struct SwarmReport: Hashable, Sendable {
         }
         scrutiny.add(result.scrutiny)
         if !result.hasVerdict { unevaluatedRuns += 1 }
+        for id in result.keptFaults { add(verdicts: Coverage(check: id, seeds: result.hasVerdict ? 1 : 0)) }
         guard !result.valid else { return }
         add(Failure(seed: request.seed, checks: result.failures.map { Failure.Check(name: $0.check, detail: $0.detail) }))
+    }
+
+    private mutating func add(verdicts more: Coverage) {
+        guard let place = faultVerdicts.firstIndex(where: { $0.check == more.check }) else {
+            return faultVerdicts.insert(more, at: faultVerdicts.count { $0.check < more.check })
+        }
+        faultVerdicts[place].seeds += more.seeds
     }
 
     private mutating func add(_ strikes: Strikes) {
@@ -193,6 +208,7 @@ public struct SwarmReport: Hashable, Sendable {
             }
             for strikes in report.chaos { sum.add(strikes) }
             for check in report.unevaluated { sum.add(check) }
+            for fault in report.faultVerdicts { sum.add(verdicts: fault) }
             sum.scrutiny.add(report.scrutiny)
             sum.unevaluatedRuns += report.unevaluatedRuns
             let listed = UInt64(report.failures.count)
@@ -259,6 +275,12 @@ extension SwarmReport {
                     $0.field("detail", each.detail)
                 }
             }
+            $0.array("verdicts_by_fault", of: faultVerdicts) { fault, writer in
+                writer.object {
+                    $0.field("fault", fault.check)
+                    $0.field("seeds", number: "\(fault.seeds)")
+                }
+            }
             $0.array("coverage", of: coverage) { covered, writer in
                 writer.object {
                     $0.field("check", covered.check)
@@ -316,7 +338,10 @@ extension SwarmReport {
             }
             failures.append(failure)
         }
-        // Older releases wrote neither field.
+        // Older releases wrote none of the next three fields.
+        for each in try top["verdicts_by_fault"]?.elements() ?? [] {
+            faultVerdicts.append(Coverage(check: try each.required("fault").string(), seeds: try each.required("seeds").whole()))
+        }
         unevaluatedRuns = try top["runs_unjudged"]?.whole() ?? 0
         for each in try top["unjudged"]?.elements() ?? [] {
             unevaluated.append(

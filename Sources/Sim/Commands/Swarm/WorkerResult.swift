@@ -76,6 +76,8 @@ struct WorkerResult: Hashable {
     var chaos: [Occurrence] = []
     /// The kind of each fault of the run, and how often that fault fired.
     var faults: [Occurrence] = []
+    /// The IDs of those of the file's faults that the seed has not dropped.
+    var keptFaults: [String] = []
     /// The texts of `metrics.json` and `report.json`, if the request asked for them.
     var documents: [String] = []
     var scrutiny = SwarmScrutiny()
@@ -117,6 +119,7 @@ struct WorkerResult: Hashable {
             + "\"unjudged\":[\(details(unevaluated))],\"judged_nothing\":\(hasVerdict ? 0 : 1),"
             + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
             + (documents.isEmpty ? "" : ",\"documents\":[\(documents.map(IndentedJSONWriter.quote).joined(separator: ","))]")
+            + (keptFaults.isEmpty ? "" : ",\"kept\":[\(keptFaults.map(IndentedJSONWriter.quote).joined(separator: ","))]")
             + scrutiny.fields.map { ",\"\($0.name)\":\($0.value)" }.joined()
             + (faults.isEmpty ? "}" : ",\"faults\":[\(pairs(faults))]}")
     }
@@ -133,6 +136,7 @@ struct WorkerResult: Hashable {
         chaos = try Self.pairs(try document.required("chaos"))
         scrutiny = try SwarmScrutiny(document)
         if let fired = document["faults"] { faults = try Self.pairs(fired) }
+        for id in try document["kept"]?.elements() ?? [] { keptFaults.append(try id.string()) }
         for text in try document["documents"]?.elements() ?? [] { documents.append(try text.string()) }
     }
 
@@ -187,6 +191,7 @@ public enum SwarmWorker {
         do throws(ScenarioError) {
             var scenario = try Scenario.load(path: request.file, overrides: overrides)
             let isVaried = !request.draws || scenario.swarm != SwarmSettings()
+            let ownFaults = scenario.faults.map(\.id)
             let features = request.draws ? scenario.features(seed: request.seed) : []
             if request.draws, !scenario.swarm.features.isEmpty { scenario = try scenario.withFeatures(seed: request.seed) }
             if request.draws { scenario = scenario.drawn(seed: request.seed, borrowedChoices: request.borrowedChoices ?? []) }
@@ -194,6 +199,7 @@ public enum SwarmWorker {
             if request.isMeasured { simulation.startRecording() }
             let report = simulation.run()
             var result = WorkerResult(report, isVaried: isVaried)
+            result.keptFaults = scenario.faults.map(\.id).filter(ownFaults.contains)
             result.occurrences += features.flatMap(\.probes).map {
                 WorkerResult.Occurrence(check: $0.name, count: $0.hasFired(report) ? 1 : 0)
             }

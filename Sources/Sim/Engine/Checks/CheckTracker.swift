@@ -303,7 +303,7 @@ package struct CheckTracker {
     /// True if the metric is a percentile or maximum of an empty distribution.
     private static func hasNoSample(_ metric: String, _ metrics: [SimulationReport.Metric], _ latencies: Histogram) -> Bool {
         let words = metric.split(separator: ".")
-        guard let last = words.last, last.hasSuffix("_ms") else { return false }
+        guard let last = words.last, last.hasSuffix("_ms"), last != "stalled_ms" else { return false }
         let count = words.dropLast().joined(separator: ".") + ".count"
         return metrics.first { $0.name == count }?.value ?? Double(latencies.count) == 0
     }

@@ -35,6 +35,17 @@ extension Referee {
             || faults.occurrences.contains { $0.action.isWrite }
     }
 
+    /// Keeps the implicit checks from passing an application in place of the scenario's own, which come first in `results`.
+    ///
+    /// - Parameter isSupported: whether the engine can evaluate the check at all.
+    package func requireOwnChecks(in results: inout [SimulationReport.CheckResult], isSupported: (Check) -> Bool = { _ in true }) {
+        guard scenario.testsApplication else { return }
+        let isNoneEvaluated = scenario.rules.isEmpty && !results.prefix(scenario.checks.count).contains(where: \.isJudged)
+        for (index, check) in scenario.checks.enumerated() where isNoneEvaluated || check.setsBound && isSupported(check) {
+            results[index].isRequired = true
+        }
+    }
+
     /// The implicit checks of the faults. They appear only if something is amiss.
     package var faultChecks: [SimulationReport.CheckResult] {
         let accounts = accounts
@@ -56,8 +67,13 @@ extension Referee {
         let failed = SimulationReport.CheckResult(
             name: SimulationReport.migrationsCheck, valid: false, detail: errors.map(\.text).joined(separator: "; "))
         let rest = scenario.faults.indices.filter { index in !errors.contains { $0.fault == index } }
-        let other = scenario.testsApplication ? missingExperiment(of: rest.filter(own.contains), accounts) : idleFaults(of: rest, accounts)
-        return (errors.isEmpty ? [] : [failed]) + other
+        let idle = scenario.testsApplication ? [] : idleFaults(of: rest, accounts)
+        return (errors.isEmpty ? [] : [failed]) + idle + missingExperiment(of: rest.filter(own.contains).filter(isRequired), accounts)
+    }
+
+    /// Whether a run has no verdict unless the fault happens. Random migrations may keep any other one from running.
+    private func isRequired(fault: Int) -> Bool {
+        scenario.testsApplication || scenario.faults[fault].script != nil && !scenario.hasRandomMigrations
     }
 
     private func idleFaults(of faults: [Int], _ accounts: [FaultSummary]) -> [SimulationReport.CheckResult] {
@@ -81,7 +97,9 @@ extension Referee {
                 if status(ofMigration: index) != .done {
                     let nodes = account.hadEffect == true ? " on all of its nodes" : ""
                     lacks("the migration \(fault.id) did not run\(nodes): \(reason)", "run it at a time and on a node that can accept it")
-                } else if account.hadEffect != false, let table = tableWithoutRows(of: script, at: start(ofFault: index)) {
+                } else if scenario.testsApplication, account.hadEffect != false,
+                    let table = tableWithoutRows(of: script, at: start(ofFault: index))
+                {
                     let remedy = "run it later (the warmup ends at \(warmup)), or give the workloads from = \"\(fault.id).start + 1s\""
                     lacks("the migration \(fault.id) ran before \(table) was written", remedy)
                 }
@@ -126,6 +144,17 @@ extension Referee {
         if start(ofFault: fault) < .zero + scenario.warmup, !main.isEmpty { return workloads.hasAttempt(of: main, where: isActive) }
         return workloads.hasAttempt(of: Array(scenario.workloads.indices), where: isActive)
             || faults.occurrences.contains { $0.action.isWrite && isActive(at: $0.start) }
+    }
+}
+
+extension Check {
+    /// True for a deadline or the bound of a metric.
+    fileprivate var setsBound: Bool {
+        switch self {
+        case .only(let check, _): check.setsBound
+        case .eventually, .metric: true
+        case .always, .never, .sometimes: false
+        }
     }
 }
 

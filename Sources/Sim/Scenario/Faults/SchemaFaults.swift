@@ -83,9 +83,10 @@ extension FaultKind {
 extension Scenario {
     /// True if the nodes share their schema, because the scenario selects that, its files need it, or a fault runs DDL.
     package var sharesSchema: Bool {
-        seedsSchema || origin != nil
-            || faults.contains { fault in fault.kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == fault.kind } }
+        seedsSchema || origin != nil || faults.contains(where: \.runsDDL)
     }
+
+    package var hasRandomMigrations: Bool { faults.contains { $0.runsDDL && $0.script == nil } }
 
     /// True if a running node may lack a table or column that the scenario's SQL names: the schema changes, or the node is new.
     package var hasDifferingSchemas: Bool {
@@ -100,6 +101,8 @@ extension Scenario {
 }
 
 extension Fault {
+    fileprivate var runsDDL: Bool { kind == FaultKind.randomDrop || FaultKind.migrations.contains { $0.name == kind } }
+
     /// True if its nodes come back with an empty or an older database.
     package var replacesDisk: Bool { FaultKind.named(kind)?.keys.contains { $0.name == "loses" } ?? false }
 

@@ -76,7 +76,7 @@ private func temporaryFile(_ text: String) throws -> String {
         let file = try temporaryFile(Sample.text + swarm)
         func part(_ number: UInt64, of: UInt64) throws -> SwarmReport {
             var command = SwarmCommand(file: file, count: 5, jobs: 1)
-            command.overrides = ["run.duration=8s"]
+            command.overrides = ["run.duration=12s"]
             command.shard = (number, of)
             return try command.run { _ in }
         }

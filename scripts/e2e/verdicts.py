@@ -275,12 +275,15 @@ def test_checks_that_were_not_evaluated(workspace: Workspace) -> None:
 
 
 def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
-    """A swarm does not pass by the seeds that have dropped a fault, also if it is sharded."""
+    """A swarm does not pass without one of its faults, also if it is sharded."""
     def verdict(command: str, scenario: Document, *options: object) -> str:
         return str(report(workspace, command, scenario, "--seeds", 8, *options)["verdict"])
 
     sound, void = (users(ddl("node:0", at, "ALTER TABLE users ADD note text")) | {"swarm": {"vary": ["fault.*"]}} for at in ("5s", "500ms"))
     check_equal((verdict("sim swarm", sound), verdict("sim swarm", void)), ("passed", "none"), "swarms that drop a migration")
+    late = with_built_in_workload(users({"kind": "partition-one", "at": "10s", "for": "1s"}))
+    late["swarm"] = {"vary": ["topology.nodes 3..4"]}
+    check_equal(verdict("sim swarm", late), "none", "a swarm whose fault comes too late in every seed")
     for name, scenario, code in (("sound", sound, 0), ("void", void, 2)):
         for shard in (1, 2):
             verdict("sim swarm", scenario, "--shard", f"{shard}/2", "--out", f"{name}-{shard}")

@@ -45,7 +45,7 @@ public struct SwarmReport: Hashable, Sendable {
     /// The number of runs without a verdict.
     package var unevaluatedRuns: UInt64 = 0
 
-    /// For each of the file's faults that some seed has kept, the number of those seeds that have a verdict. Sorted by ID.
+    /// For each of the file's faults that some seed has kept, the seeds with a verdict in which it had an effect. Sorted by ID.
     var faultVerdicts: [Coverage] = []
 
     package struct UnevaluatedCheck: Hashable, Sendable {
@@ -99,7 +99,7 @@ public struct SwarmReport: Hashable, Sendable {
     public var verdict: SimulationReport.Verdict {
         .init(passed: untestedFaults.isEmpty ? runs - min(runs, unevaluatedRuns) : 0, failed: failuresCount)
     }
-    /// Once all seeds have run, the faults with which none has a verdict. The seeds that dropped such a fault cannot pass the swarm.
+    /// Once all seeds have run, the faults that had an effect in no seed with a verdict. The other seeds cannot pass the swarm.
     package var untestedFaults: [String] { isComplete ? faultVerdicts.filter { $0.seeds == 0 }.map(\.check) : [] }
     /// True if no seed failed, and some seed passed. A shard may also have no seeds.
     public var valid: Bool { verdict == .passed || runs == 0 && failuresCount == 0 }
@@ -141,7 +141,7 @@ public struct SwarmReport: Hashable, Sendable {
         }
         scrutiny.add(result.scrutiny)
         if !result.hasVerdict { unevaluatedRuns += 1 }
-        for id in result.keptFaults { add(verdicts: Coverage(check: id, seeds: result.hasVerdict ? 1 : 0)) }
+        for fault in result.keptFaults { add(verdicts: Coverage(check: fault.check, seeds: fault.count)) }
         guard !result.valid else { return }
         add(Failure(seed: request.seed, checks: result.failures.map { Failure.Check(name: $0.check, detail: $0.detail) }))
     }

@@ -76,8 +76,8 @@ struct WorkerResult: Hashable {
     var chaos: [Occurrence] = []
     /// The kind of each fault of the run, and how often that fault fired.
     var faults: [Occurrence] = []
-    /// The IDs of those of the file's faults that the seed has not dropped.
-    var keptFaults: [String] = []
+    /// The IDs of the file's faults that the seed has kept. The count is 1 if the fault had an effect and the seed has a verdict.
+    var keptFaults: [Occurrence] = []
     /// The texts of `metrics.json` and `report.json`, if the request asked for them.
     var documents: [String] = []
     var scrutiny = SwarmScrutiny()
@@ -119,7 +119,7 @@ struct WorkerResult: Hashable {
             + "\"unjudged\":[\(details(unevaluated))],\"judged_nothing\":\(hasVerdict ? 0 : 1),"
             + "\"failures\":[\(details(failures))],\"occurrences\":[\(pairs(occurrences))],\"chaos\":[\(pairs(chaos))]"
             + (documents.isEmpty ? "" : ",\"documents\":[\(documents.map(IndentedJSONWriter.quote).joined(separator: ","))]")
-            + (keptFaults.isEmpty ? "" : ",\"kept\":[\(keptFaults.map(IndentedJSONWriter.quote).joined(separator: ","))]")
+            + (keptFaults.isEmpty ? "" : ",\"kept\":[\(pairs(keptFaults))]")
             + scrutiny.fields.map { ",\"\($0.name)\":\($0.value)" }.joined()
             + (faults.isEmpty ? "}" : ",\"faults\":[\(pairs(faults))]}")
     }
@@ -136,7 +136,7 @@ struct WorkerResult: Hashable {
         chaos = try Self.pairs(try document.required("chaos"))
         scrutiny = try SwarmScrutiny(document)
         if let fired = document["faults"] { faults = try Self.pairs(fired) }
-        for id in try document["kept"]?.elements() ?? [] { keptFaults.append(try id.string()) }
+        if let kept = document["kept"] { keptFaults = try Self.pairs(kept) }
         for text in try document["documents"]?.elements() ?? [] { documents.append(try text.string()) }
     }
 
@@ -199,7 +199,9 @@ public enum SwarmWorker {
             if request.isMeasured { simulation.startRecording() }
             let report = simulation.run()
             var result = WorkerResult(report, isVaried: isVaried)
-            result.keptFaults = scenario.faults.map(\.id).filter(ownFaults.contains)
+            result.keptFaults = report.faults.filter { ownFaults.contains($0.id) }.map {
+                WorkerResult.Occurrence(check: $0.id, count: result.hasVerdict && !$0.isIdle ? 1 : 0)
+            }
             result.occurrences += features.flatMap(\.probes).map {
                 WorkerResult.Occurrence(check: $0.name, count: $0.hasFired(report) ? 1 : 0)
             }

@@ -101,7 +101,7 @@ class Simulation:
             return [f"{name} has no verdict with any seed", *(f"  {line}" for line in _unjudged(swarm))]
         if swarm.get("verdict") == "none":
             faults = " or ".join(each["fault"] for each in swarm["verdicts_by_fault"] if not each["seeds"])
-            return [f"{name} has no verdict with any seed that has the fault {faults}", *(f"  {line}" for line in _unjudged(swarm))]
+            return [f"{name} has no verdict with any seed in which {faults} has an effect", *(f"  {line}" for line in _unjudged(swarm))]
         if self.fails:
             return [f"{name} was expected to {expected}, but passes with all {outcome.runs} seeds from {swarm['from']}"]
         # A single replayed seed need not cover what a whole swarm must.

@@ -17,10 +17,15 @@ struct Probe: Hashable, Sendable {
 ///
 /// One member is probed per period. When a probe fails, a whole zone may be gone, so each following period probes twice as many members
 /// as the one before. One of them is the member that was heard from last: its acknowledgement shows that the fault is not local.
+/// In a small cluster, a node that gets no response at all probes every member at once. In a large one, it would return from a short cut
+/// with a suspicion of each of them, and start a gossip storm.
+///
 /// `Membership` sends the packets and acts on failed probes.
 struct Prober: Sendable {
     private static let probesPerPeriodLimit = 8
     private static let recentSendersLimit = 4
+    /// After this many base periods without a response, the node is probably cut off.
+    private static let unansweredPeriods = 2
 
     private let basePeriod: Duration
     private let timeouts: ClosedRange<Duration>
@@ -42,6 +47,9 @@ struct Prober: Sendable {
     /// A member whose probe failed and that is probed again in the next period instead of being suspected.
     private var secondChance: ActorID?
     private var damping = SuspicionDamping()
+    /// When the first probe since the last response was sent. Late and negative acknowledgements count as responses, so that a node that
+    /// is merely slow does not accuse everyone.
+    private var unansweredSince: Instant?
     private var sent = 0
     private var acknowledged = 0
 
@@ -82,7 +90,7 @@ struct Prober: Sendable {
     /// Abandons the outstanding probes, on a start or a rejoin.
     mutating func restart(firstPeriodEnd: Instant) {
         outstanding.removeAll()
-        periodEnd = firstPeriodEnd
+        (periodEnd, unansweredSince) = (firstPeriodEnd, nil)
     }
 
     /// Ends the current period and returns the probes that failed in it.
@@ -106,9 +114,12 @@ struct Prober: Sendable {
         // If the helpers were silent too and no probe was acknowledged, the fault may be local.
         let helpersWereSilent = failed.contains { $0.helpers == 0 || $0.negatives < $0.helpers }
         if !failed.isEmpty, stalled || (helpersWereSilent && acknowledged == 0) { adjustLocalHealth(by: 1) }
+        // A node that has lost all members starts afresh. Otherwise it would be slow to detect failures after they return.
+        if memberCount == 1 { (localHealth, unansweredSince) = (0, nil) }
         let length = basePeriod * (localHealth + 1)
         periodEnd = now + length
-        let targets = failed.isEmpty || stalled ? 1 : min(2 * sent, Self.probesPerPeriodLimit, memberCount - 1)
+        let isCutOff = memberCount <= Membership.smallCluster && now - (unansweredSince ?? now) >= basePeriod * Self.unansweredPeriods
+        let targets = failed.isEmpty || stalled ? 1 : min(isCutOff ? .max : min(2 * sent, Self.probesPerPeriodLimit), memberCount - 1)
         (sent, acknowledged) = (0, 0)
         return (length, targets)
     }
@@ -119,6 +130,9 @@ struct Prober: Sendable {
         if let actor = secondChance.take(), let place = members.place(of: actor), members[place].state.isPresent, !isProbing(actor) {
             addProbe(of: members[place], now: now)
             outstanding[outstanding.count - 1].isSecondChance = true
+        }
+        if wanted > 1, wanted == order.members.count {
+            for place in order.members where !isProbing(members[place].record.actor) { addProbe(of: members[place], now: now) }
         }
         // A member that is drawn twice counts twice, so that the loop ends.
         for _ in sent..<max(wanted, sent) {
@@ -137,6 +151,7 @@ struct Prober: Sendable {
         outstanding.append(
             Probe(sequence: sequence, target: member.record, incarnation: member.incarnation, sentAt: now, deadline: periodEnd))
         sent += 1
+        unansweredSince = unansweredSince ?? now
     }
 
     /// The most recent sender that is alive and whose probe did not fail.
@@ -173,6 +188,7 @@ struct Prober: Sendable {
 
     /// Completes a probe and returns when it was sent; nil if no such probe is outstanding.
     mutating func acknowledge(_ sequence: UInt64, subject: ActorID) -> Instant? {
+        unansweredSince = nil
         guard let index = outstanding.firstIndex(where: { $0.sequence == sequence && $0.target.actor == subject }) else { return nil }
         acknowledged += 1
         adjustLocalHealth(by: -1)
@@ -180,6 +196,7 @@ struct Prober: Sendable {
     }
 
     mutating func negativelyAcknowledge(_ sequence: UInt64) {
+        unansweredSince = nil
         if let index = outstanding.firstIndex(where: { $0.sequence == sequence }) { outstanding[index].negatives += 1 }
     }
 }

@@ -146,6 +146,22 @@ import Testing
         #expect(bench.machine.prober.localHealth == bench.machine.configuration.healthCap)
     }
 
+    @Test(
+        "probe: without any response, all members of a small cluster are probed at once",
+        arguments: [(11, false, 11), (11, true, 4), (30, false, 4)] as [(UInt64, Bool, Int)])
+    func cutOff(peers: UInt64, isAnsweredLate: Bool, limit: Int) throws {
+        let bench = MembershipBench()
+        bench.meet(peers)
+        let (target, sequence, _) = try bench.probe()
+        _ = try bench.probe()
+        if isAnsweredLate {
+            bench.receive(.acknowledgement(sequence: sequence, subject: Bench.record(target).actor, digest: .zero), from: target)
+        }
+        _ = try bench.probe()
+        let probed = bench.machine.prober.outstanding.count
+        #expect(limit == Int(peers) ? probed == limit : probed <= limit)
+    }
+
     @Test("probe: a process that stalled accuses no member")
     func standstill() throws {
         let bench = MembershipBench()

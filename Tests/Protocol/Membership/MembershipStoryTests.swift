@@ -78,8 +78,7 @@ import Testing
         cluster.run(for: .seconds(10))
         cluster.isCut = { ($0 < minority) != ($1 < minority) }
         cluster.run(for: .seconds(60))
-        // A node that is all alone doubts itself before all others, and takes minutes to give them up.
-        if minority > 1 { #expect(cluster.agree(on: 0..<minority)) }
+        #expect(cluster.agree(on: 0..<minority))
         #expect(cluster.agree(on: minority..<20))
         cluster.isCut = { _, _ in false }
         let took = try #require(cluster.run(limit: .seconds(60)) { $0.agree(on: 0..<20) })

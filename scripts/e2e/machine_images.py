@@ -212,7 +212,7 @@ def test_first_host_loses_its_database(workspace: Workspace) -> None:
     lost = first.order(5)
     await_orders([second], 5)
     register = first.database.parent / "tls-state.db" / "admissions"
-    wait_until(lambda: bytes.fromhex(second.actor().replace("-", "")) in register.read_bytes(), TIMEOUT, "the peer is registered")
+    wait_until(lambda: bytes.fromhex(second.actor().replace("-", "")) in register.read_bytes(), 4, "the peer is registered at once")
     first.terminate()
     for path in first.database.parent.glob("state.db*"):
         shutil.rmtree(path) if path.is_dir() else path.unlink()

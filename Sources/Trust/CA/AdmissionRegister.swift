@@ -24,7 +24,17 @@ struct AdmissionRegister: Hashable, Sendable {
 
     var entries: [Admission] { byID.keys.sorted().compactMap { byID[$0] } }
 
+    // unordered: a count.
+    var permanentCount: Int { byID.values.count { !$0.isEphemeral } }
+
     // MARK: Decisions
+
+    /// Whether a present member has no entry yet.
+    func lacksAny(of members: [KnownHost]) -> Bool {
+        // unordered: they become a set.
+        let listed = Set(byID.values.compactMap(\.member?.actor))
+        return members.contains { $0.isPresent && !$0.keys.isEmpty && !listed.contains($0.actor) }
+    }
 
     func admitted(at now: Int) -> [Admission] { entries.filter { now < $0.expires } }
 

@@ -103,9 +103,16 @@ extension CertificateService {
         try files.withLock { _ in try store.saveAdmissions(state.withLock { $0.admissions.own }.bytes) }
     }
 
+    /// Below this many permanent hosts, a new member is saved at once: a signer that loses its database may have no other to call.
+    private static let fewHosts = 3
+
     func updateAdmissionsIfDue() async {
         let (now, before) = (node.unixTime, state.withLock { $0.admissions })
-        guard isSigner, abs(now - before.lastUpdate) >= Limits.survey else { return }
+        guard isSigner else { return }
+        if abs(now - before.lastUpdate) < Limits.survey {
+            let isUrgent = before.error == nil && before.saved.permanentCount < Self.fewHosts
+            guard isUrgent, before.saved.lacksAny(of: await knownHosts()) else { return }
+        }
         state.withLock { $0.admissions.lastUpdate = now }
         var failure: String?
         do { try await updateAdmissions(from: before) } catch { failure = "\(error)" }

@@ -10,7 +10,7 @@ import subprocess
 
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
-KNOWN_FAULTS = {"audit-blocked": 9182, "isolation-outlasts-loss": 5271}
+KNOWN_FAULTS = {"audit-blocked": 9182}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 7488),
@@ -129,7 +129,7 @@ def test_ephemeral_keys(workspace):
 def test_resume(workspace):
     """A swarm that is killed and resumed has the report of one that ran through."""
     out = workspace.directory / "swarm"
-    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/negative/isolation-outlasts-loss.toml", "--jobs", "2",
+    command = [workspace.patina, "sim", "swarm", workspace.root / "scenarios/services/peers-lost-for-good.toml", "--jobs", "2",
                "--set", "node.checks.accept_known_faults=true", "--shard", "2/3", "--json", "--out", out]
 
     def report(*options):
@@ -151,4 +151,4 @@ def test_resume(workspace):
     resumed = report("--seeds", saved["count"], "--resume")
     whole = report("--seeds", saved["count"])
     check_equal(resumed, {**whole, "events": whole["events"] + 1}, "the resumed report, which keeps the checkpoint's counts")
-    check_equal([each["name"] for each in whole["known_faults"]], ["isolation-outlasts-loss"], "the known faults")
+    check(whole["in_force"], "the report does not say which checks were in force")

@@ -420,7 +420,9 @@ package final class AvailabilityController: Controller {
         let awaited = isStuck ? context.hostStates().filter { $0.fate != .down }.map(\.member.member) : []
         let missing = readiness.hasSynced ? evidence.awaited : Set(isStuck ? permanentMembers(in: context) : []).subtracting(evidence.met)
         let named = awaited.filter { !$0.state.isPresent && missing.contains($0.record.actor) }.map(Symptom.awaited)
-        return stopped + (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
+        let hasOtherReason = hasNoSource(in: context) || deferredVersions() > 0 || view.phase == .removed
+        let slow = readiness.isReady || hasOtherReason ? nil : Symptom.catchingUp(for: context.now - startedAt, context.settings.health)
+        return stopped + (slow.map { [$0] } ?? []) + (told.isolation.map { [Symptom(.cutOff, $0, about: "isolated")] } ?? [])
             + (isStuck ? [.lacksWitness] + named.prefix(Symptom.namedLimit) : [])
             + unreachable.compactMap { context.node.member($0.peer) }.map(Symptom.unreachable)
     }

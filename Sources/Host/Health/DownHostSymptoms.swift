@@ -1,7 +1,7 @@
 import PatinaProtocol
 import PatinaStore
 
-/// The health problems of hosts that are down.
+/// The health problems of hosts that are down, and of a host that waits for its peers.
 extension Symptom {
     /// One symptom for each host with the fate `down`, most recent first.
     ///
@@ -25,6 +25,17 @@ extension Symptom {
         .cutOff,
         "this host is not ready, because none of the peers that it reaches has caught up with the cluster: start a permanent host that is "
             + "down, or retire those hosts with `patina cluster remove` and take them out of gossip.bootstrap", about: "no witness")
+
+    package static let catchingUpSubject = "catching up"
+
+    /// Nil while the time since the start is within the tolerated lag.
+    static func catchingUp(for time: Duration, _ settings: HealthSettings) -> Symptom? {
+        guard time >= settings.behind else { return nil }
+        let text =
+            "this host is not ready, because it is still catching up more than \(words(settings.behind)) after its start: if its lag in "
+            + "`patina status` does not end, check its other problems, its disk and its network"
+        return Symptom(.behind, text, about: catchingUpSubject, age: time)
+    }
 
     /// Names the actor, because the host may have a new one by now.
     static func awaited(_ member: Member) -> Symptom {

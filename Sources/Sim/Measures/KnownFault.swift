@@ -1,11 +1,13 @@
 /// A fault of Patina that the checks find, and that is not fixed yet. It fails a run unless `checks.accept_known_faults` is set.
 ///
-/// Each case is recognised where its check fails, by a condition that is as narrow as possible. Delete it with its fix.
-package enum KnownFault: String, CaseIterable, Sendable {
-    case isolationNoticedLate = "isolation-noticed-late"
-    case silentCatchUp = "silent-catch-up"
-    case resumptionMissed = "resumption-missed"
-    case auditBlocked = "audit-blocked"
-    case isolationOutlastsLoss = "isolation-outlasts-loss"
-    case restoredCloneDiffers = "restored-clone-differs"
+/// Each one is recognised where its check fails, by a condition that is as narrow as possible. Delete it with its fix. This is no enum,
+/// because the list may be empty.
+package struct KnownFault: Hashable, Sendable {
+    package let rawValue: String
+
+    package static let resumptionMissed = KnownFault(rawValue: "resumption-missed")
+    package static let auditBlocked = KnownFault(rawValue: "audit-blocked")
+    package static let restoredCloneDiffers = KnownFault(rawValue: "restored-clone-differs")
+
+    package static let allCases: [KnownFault] = [.resumptionMissed, .auditBlocked, .restoredCloneDiffers]
 }

@@ -18,12 +18,9 @@ final class ErrorChecker {
     private let mayRefuse: Bool
     /// Since when each process has given errors without a health problem.
     private var silent: [(processID: Int, since: Instant)?]
-    /// When each host last lacked versions.
-    private var lackedAt: [Instant]
 
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost]) {
         (self.findings, history, self.hosts, silent) = (findings, findings.history, hosts, hosts.map { _ in nil })
-        lackedAt = hosts.map { _ in .distantPast }
         mayRefuse = scenario.node.certificateSeconds != nil || scenario.hasAbsence(beyond: .tombstones)
     }
 
@@ -35,17 +32,13 @@ final class ErrorChecker {
         if error == nil || !problems.isEmpty || silent[host.index]?.processID != host.processID {
             silent[host.index] = (host.processID, now)
         }
-        if host.process?.node.lack.versions != 0 { lackedAt[host.index] = now }
         let isDue = now - lastCause(at: host) >= Self.readyTime
         findings.count(.errors, isInForce: isDue)
         guard let error, !host.isRemoved else { return }
-        if isDue, !(mayRefuse && !problems.isEmpty) {
+        if isDue, !(mayRefuse && problems.contains { $0.subject != Symptom.catchingUpSubject }) {
             findings.violated(.errors, "node:\(host.index) \(error), which no fault explains" + problems.map { "; \($0.text)" }.joined())
         } else if let since = silent[host.index]?.since, now - since > HealthSettings().behind + Self.reportTime {
-            let hasLacked = now - lackedAt[host.index] <= FaultHistory.catchUpTime
-            let isCatchingUp = !host.isReady && hasLacked && !history.isPast(history.latest(\.thinLinkAt))
-            let detail = "node:\(host.index) \(error) since \(since), and has no health problem"
-            findings.violated(.errors, detail, known: isCatchingUp ? .silentCatchUp : nil)
+            findings.violated(.errors, "node:\(host.index) \(error) since \(since), and has no health problem")
         }
     }
 

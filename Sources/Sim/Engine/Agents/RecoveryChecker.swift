@@ -22,6 +22,8 @@ final class RecoveryChecker {
     private var unwitnessed: Set<Int> = []
     /// When such a host last named that actor.
     private var lossReportedAt = Instant.distantPast
+    /// Since when each host has reported that it is isolated. Never iterated.
+    private var isolatedSince: [Int: Instant] = [:]
 
     init(_ findings: AgentFindings, scenario: Scenario) {
         (self.findings, self.scenario, lasting) = (findings, scenario, LastingProblem.all(in: scenario))
@@ -55,9 +57,20 @@ final class RecoveryChecker {
         findings.history.awaitsOperator(host)
     }
 
+    /// A host cannot tell dead peers from its own blocked gossip. It is isolated until enough of them are removed, or its time is up.
+    private func mayBeIsolated(_ host: SimulatedHost) -> Bool {
+        let running = actors.filter { !isGone($0.host) && $0.id == $0.host.identity }
+        let removed = actors.filter { $0.host.isRemoved && $0.id == $0.host.identity }
+        let lost = actors.count - running.count - removed.count
+        let present = running.count { $0.host !== host && !$0.host.settings.machine.isEphemeral }
+        let limit = host.settings.availability.lastKnownTime + host.settings.availability.errorTime
+        return lost >= 2 && lost > present && !findings.history.isPast(isolatedSince[host.index] ?? .zero, by: limit)
+    }
+
     private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
         if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
         switch (problem.kind, problem.subject) {
+        case (.cutOff, "isolated"): return mayBeIsolated(host)
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
         case (.other, "postponed purge"): return !awaited.isEmpty
         // Transactions wait for DDL that was lost with its host.
@@ -84,13 +97,14 @@ final class RecoveryChecker {
     /// - Parameter problems: the host's status; nil if it does not answer.
     func check(_ host: SimulatedHost, problems: [Symptom]?) {
         noteWitness(of: host, problems: problems ?? [])
+        let isIsolated = problems?.contains { $0.subject == "isolated" } == true
+        isolatedSince[host.index] = isIsolated ? isolatedSince[host.index] ?? findings.clock.now : nil
         guard isDue(host) else { return }
         guard let problems else { return findings.violated(.recovery, "node:\(host.index) does not run") }
         let lacksWrites = AgentFindings.Report.unappliedWrites.matches
         findings.count(.recovery, isInForce: true)
         for problem in problems where !isExplained(problem, at: host) {
-            let hasLostPeers = problem.subject == "isolated" && actors.count { isGone($0.host) || $0.id != $0.host.identity } >= 2
-            let fault = hasLostPeers ? .isolationOutlastsLoss : lasting.first { $0.matches(problem) }?.knownFault
+            let fault = lasting.first { $0.matches(problem) }?.knownFault
             findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)", known: fault)
         }
         if !host.isReady, !problems.contains(where: lacksWrites) {

@@ -35,8 +35,6 @@ final class ServiceChecker {
     private var allowed: Set<HostCheck> = []
     /// Since when each observer has served each instance only by the exception. Never iterated.
     private var excused: [[Int]: Instant] = [:]
-    /// When each observer was last seen to be still probing each host. The effect outlasts its cause for a moment. Never iterated.
-    private var probedAt: [[Int]: Instant] = [:]
 
     init(_ findings: AgentFindings, hosts: [SimulatedHost], services: [HostServices], mayDiffer: Bool) {
         (self.findings, history, self.hosts, self.services, self.mayDiffer) = (findings, findings.history, hosts, services, mayDiffer)
@@ -102,12 +100,7 @@ final class ServiceChecker {
         }
         // The versions that a host refuses make it withhold later ones, which may change only a status.
         let withholds = observer.process?.node.withheldWrites(at: now) != nil && observer.process?.node.refusedWrites.isEmpty == false
-        guard mayDiffer, differ(withholds ? "id || status" : "id") else {
-            let pair = [observer.index, host.index]
-            if check == .deadInstances, isStillProbing(host, at: observer) { probedAt[pair] = now }
-            let isLate = now - (probedAt[pair] ?? .distantPast) <= FaultHistory.catchUpTime
-            return findings.violated(check, detail, known: isLate ? .isolationNoticedLate : nil)
-        }
+        guard mayDiffer, differ(withholds ? "id || status" : "id") else { return findings.violated(check, detail) }
         guard allowed.insert(check).inserted else { return }
         findings.allow(check, ifReported: .differingRows, since: now, "the rows differ, although at \(now) \(detail)")
     }
@@ -167,13 +160,5 @@ final class ServiceChecker {
                 max(history[other].crashedAt, history[other].awayAt, history.inTouchSince(observer, other)), by: Self.returnTime)
         }
         return !isUpToDate(observer) || lost >= 2 || now - observer.upSince < Self.unheardTime
-    }
-
-    /// A host probes one member in each period, so it needs long to find that it has lost many.
-    private func isStillProbing(_ host: SimulatedHost, at observer: SimulatedHost) -> Bool {
-        let reachedAt = history[observer, host].reachedAt
-        let lost = history.links[observer.index].count { history.isPast($0.reachedAt) }
-        return lost >= 3 && history.isPast(reachedAt) && !history.isPast(reachedAt, by: .seconds(3 * lost))
-            && observer.aliveMembers.contains { $0.actor == host.identity }
     }
 }

@@ -5,9 +5,7 @@
 package struct KnownFault: Hashable, Sendable {
     package let rawValue: String
 
-    package static let resumptionMissed = KnownFault(rawValue: "resumption-missed")
     package static let auditBlocked = KnownFault(rawValue: "audit-blocked")
     package static let restoredCloneDiffers = KnownFault(rawValue: "restored-clone-differs")
 
-    package static let allCases: [KnownFault] = [.resumptionMissed, .auditBlocked, .restoredCloneDiffers]
 }

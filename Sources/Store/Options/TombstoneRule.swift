@@ -27,8 +27,8 @@ extension StoreOptions {
         for rule in tombstoneRules { for table in catalog.tables(configuredAs: rule.table) { rules[table.id] = rule } }
         // The rule for a table's current name replaces those for its former names.
         for rule in tombstoneRules { if let table = catalog.table(named: rule.table) { rules[table.id] = rule } }
-        // Cluster records keep their tombstones, so that a change to one is never refused for being late.
-        for table in catalog.tables where table.name != ClusterRecord.table {
+        // Control tables keep their tombstones, so that a host learns of a change to one however long it was away.
+        for table in catalog.tables where !ControlTable.includes(table.name) {
             if let rule = rules[table.id] {
                 let filter = rule.filter.map { TombstoneFilter($0, of: table) }
                 table.retention = TableRetention(duration: rule.retention, isByRule: true, filter: filter)

@@ -28,7 +28,6 @@ struct LastingProblem {
             (.differingRows, "", hasExpiredDeletions, nil),
             (.behind, "", hasExpiredDeletions, nil),
             (.unapplied, "", hasExpiredDeletions, nil),
-            (.other, "table ", hasExpiredDeletions && has("table-pause"), .resumptionMissed),
             (.differingRows, "repaired", has("clone") && has("restore-backup", "disk-rollback"), .restoredCloneDiffers),
         ]
         return table.filter(\.isPossible).map { LastingProblem(kind: $0.kind, subject: $0.subject, knownFault: $0.knownFault) }

@@ -10,7 +10,7 @@ import subprocess
 
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
-KNOWN_FAULTS = {"audit-blocked": 9182}
+KNOWN_FAULTS = {}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 7488),

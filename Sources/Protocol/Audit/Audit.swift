@@ -25,6 +25,10 @@ struct Audit: Sendable {
         var votes: [(voter: ActorID, row: AuditedRow)] = []
         /// The members that were asked and cannot know the row's true state.
         var abstentions: [(voter: ActorID, reason: AuditUncertainty)] = []
+        /// The members that were asked and answered nothing, once for each time.
+        var silences: [ActorID] = []
+        /// The members that are not asked again, because they keep lacking a version of the row or have another schema.
+        var excused: [ActorID] = []
         /// The number of sessions since the row was found.
         var sessions = 0
     }
@@ -35,6 +39,8 @@ struct Audit: Sendable {
     static let slicedLimit = 4_096
     /// The number of members whose votes decide.
     static let voters = 4
+    /// After this many empty answers, a suspect is decided without the member.
+    static let silenceLimit = 4
     /// After this many sessions without enough votes, a suspect is left to the next pass.
     static let sessionLimit = 32
     /// The maximum number of slices per session.
@@ -195,7 +201,7 @@ struct Audit: Sendable {
 
     /// The question about the suspects of one table that a member has not voted on; nil if there are none.
     ///
-    /// A member that does not vote lacks some version or has a different schema. It is asked again in a later session.
+    /// A member that does not vote lacks some version or has a different schema. It is asked again in a few later sessions.
     mutating func question(for voter: ActorID) -> AuditQuestion? {
         guard let first = suspects.first(where: { !$0.isAnswered(by: voter) }) else { return nil }
         var question = AuditQuestion(table: first.table, shape: first.shape)
@@ -207,6 +213,8 @@ struct Audit: Sendable {
     }
 
     mutating func count(_ answer: AuditAnswer, to question: AuditQuestion, by voter: ActorID) {
+        // An answer with some rows may have had no room for the others.
+        if answer.rows.isEmpty, answer.uncertainRows.isEmpty { return countSilence(to: question, by: voter) }
         for row in answer.rows {
             guard let index = suspects.firstIndex(where: { $0.table === question.table && $0.row.key == row.key }),
                 !suspects[index].isAnswered(by: voter)
@@ -221,6 +229,13 @@ struct Audit: Sendable {
         }
     }
 
+    private mutating func countSilence(to question: AuditQuestion, by voter: ActorID) {
+        for index in suspects.indices where suspects[index].table === question.table && !suspects[index].isAnswered(by: voter) {
+            suspects[index].silences.append(voter)
+            if suspects[index].silences.count(where: { $0 == voter }) >= Self.silenceLimit { suspects[index].excused.append(voter) }
+        }
+    }
+
     /// True if the member has not voted on some suspect.
     func needsVote(of member: ActorID) -> Bool { suspects.contains { !$0.isAnswered(by: member) } }
 
@@ -232,7 +247,7 @@ struct Audit: Sendable {
         var isOpen = false
     }
 
-    /// Decides on the suspects that have enough votes. Returns the rows to repair or to recheck.
+    /// Decides on the suspects that have enough votes, or can get no more. Returns the rows to repair or to recheck.
     ///
     /// - Parameters:
     ///   - others: the number of other present members.
@@ -242,7 +257,15 @@ struct Audit: Sendable {
         var uncertainTables: [String] = []
         let wanted = max(1, min(others, Self.voters))
         suspects.removeAll { suspect in
-            guard suspect.votes.count + suspect.abstentions.count >= wanted else { return false }
+            let answers = suspect.votes.count + suspect.abstentions.count
+            if answers < wanted {
+                guard !suspect.excused.isEmpty, answers + suspect.excused.count >= others else { return false }
+                // Only the members that cannot vote have a different row.
+                if suspect.votes.allSatisfy({ $0.row.digest == suspect.row.digest }) {
+                    status.postpone(table: suspect.table, key: suspect.row.key)
+                    return true
+                }
+            }
             // A voter has a version that this node lacks, which may explain the difference.
             guard suspect.votes.allSatisfy({ $0.row.marks.allSatisfy(knows) }) else {
                 status.keepOpen(table: suspect.table, key: suspect.row.key)
@@ -250,7 +273,7 @@ struct Audit: Sendable {
             }
             var name = AuditStatus.Finding(table: suspect.table, key: suspect.row.key)
             if !suspect.abstentions.isEmpty { uncertainTables.append(suspect.table) }
-            switch suspect.verdict(own: own) {
+            switch suspect.verdict(own: own, breaksTies: answers >= wanted) {
             case .ours: status.elsewhere += 1
             case .theirs(let row):
                 decisions.append(Decision(task: .repair(table: suspect.table, present: suspect.row.stamp, row: row), name: name))

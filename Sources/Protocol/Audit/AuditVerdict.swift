@@ -11,7 +11,7 @@ extension Audit.Suspect {
     }
 
     func isAnswered(by member: ActorID) -> Bool {
-        votes.contains { $0.voter == member } || abstentions.contains { $0.voter == member }
+        votes.contains { $0.voter == member } || abstentions.contains { $0.voter == member } || excused.contains(member)
     }
 
     /// Decides which row is right.
@@ -20,7 +20,9 @@ extension Audit.Suspect {
     /// deleted only if some node has its deletion, or if no version wrote it and at most half of the nodes have it. A cell is replaced only
     /// by another cell, and never by one that it has overwritten. Among rows that lack no cell the majority wins, and in a tie the row of
     /// the actor that wrote the differing cells.
-    func verdict(own: ActorID) -> Verdict {
+    ///
+    /// - Parameter breaksTies: false if a vote is missing, which might decide a tie the other way.
+    func verdict(own: ActorID, breaksTies: Bool = true) -> Verdict {
         // If one member may have removed the row's tombstone, another that does not know the row may have joined after that.
         let isForgotten = row.isThere && abstentions.contains { $0.reason == .forgotten }
         let all = [(voter: own, row: row)] + votes.filter { !isForgotten || $0.row.causalLength > 0 }
@@ -32,17 +34,17 @@ extension Audit.Suspect {
         guard let length = written.map(\.row.causalLength).max() else {
             guard row.isThere else { return .ours }
             // A row that no version wrote should not exist. But if most nodes have it, it was probably inserted deliberately.
-            guard 2 * all.count(where: { $0.row.isThere }) <= all.count else { return .open(.differs) }
+            guard 2 * all.count(where: { $0.row.isThere }) + (breaksTies ? 0 : 1) <= all.count else { return .open(.differs) }
             return .theirs(AuditedRow(key: row.key, causalLength: 0, cells: [], sentinel: nil))
         }
         let newest = written.filter { $0.row.causalLength == length }
         guard length & 1 == 1 else { return row.isThere ? .theirs(newest[0].row) : .ours }
         let whole = newest.filter { one in !newest.contains { one.row.lacksCell(of: $0.row) } }
-        guard let winner = Self.favourite(among: whole) else { return .open(.differs) }
+        guard let winner = Self.favourite(among: whole, breaksTies: breaksTies) else { return .open(.differs) }
         return winner.digest == row.digest ? .ours : .theirs(winner)
     }
 
-    private static func favourite(among all: [(voter: ActorID, row: AuditedRow)]) -> AuditedRow? {
+    private static func favourite(among all: [(voter: ActorID, row: AuditedRow)], breaksTies: Bool) -> AuditedRow? {
         var counts: [(row: AuditedRow, digest: UInt64, count: Int)] = []
         for each in all {
             let digest = each.row.digest
@@ -55,7 +57,7 @@ extension Audit.Suspect {
         let most = counts.reduce(0) { max($0, $1.count) }
         let leaders = counts.filter { $0.count == most }
         guard leaders.count > 1 else { return leaders.first?.row }
-        guard let author = leaders[0].row.author(against: leaders[1].row) else { return nil }
+        guard breaksTies, let author = leaders[0].row.author(against: leaders[1].row) else { return nil }
         return all.first { $0.voter == author }?.row
     }
 }

@@ -5,10 +5,6 @@ import PatinaStore
 
 /// Simulates another program that writes to a node's database directly, bypassing the guard triggers.
 extension ForeignWriteAction: SimulatedFault {
-    private static let valuePrefix = "foreign "
-
-    static func wrote(_ value: Value) -> Bool { if case .text(let text) = value { text.starts(with: valuePrefix.utf8) } else { false } }
-
     package func begin(in simulation: Simulation, firing: Int) {
         guard let table = simulation.scenario.writtenTables.first else { return }
         for node in nodes {
@@ -38,6 +34,6 @@ extension ForeignWriteAction: SimulatedFault {
         let keys = table.keys.map { WorkloadTable.quote($0.name) }.joined(separator: ", ")
         let row = "(\(keys)) = (SELECT \(keys) FROM \(name) LIMIT 1 OFFSET \(number) % max(1, (SELECT count(*) FROM \(name))))"
         guard !deletes, let value = table.values.first else { return "DELETE FROM \(name) WHERE \(row)" }
-        return "UPDATE \(name) SET \(WorkloadTable.quote(value.name)) = '\(Self.valuePrefix)\(number)' WHERE \(row)"
+        return "UPDATE \(name) SET \(WorkloadTable.quote(value.name)) = 'foreign \(number)' WHERE \(row)"
     }
 }

@@ -5,7 +5,6 @@
 package struct KnownFault: Hashable, Sendable {
     package let rawValue: String
 
-    package static let auditBlocked = KnownFault(rawValue: "audit-blocked")
     package static let restoredCloneDiffers = KnownFault(rawValue: "restored-clone-differs")
 
 }

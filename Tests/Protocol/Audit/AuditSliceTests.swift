@@ -89,6 +89,31 @@ import Testing
         #expect(audit.status.openText == nil && audit.status.refused == 1)
     }
 
+    /// The decisions about a row whose value was changed here, when one member never votes and the others have the right value.
+    private func decisions(voters: Int) -> [Audit.Decision] {
+        var changed = row(0)
+        changed.cells[0].value = .integer(99)
+        var audit = Audit(interval: .seconds(600))
+        audit.suspects = [Audit.Suspect(table: "t", shape: 1, row: changed)]
+        audit.suspects[0].votes = [Self.peer, Sample.actor(3)].prefix(voters).map { (voter: $0, row: row(0)) }
+        let silent = Sample.actor(4)
+        for _ in 0..<Audit.silenceLimit {
+            let early = audit.decide(own: Self.own, others: voters + 1, knows: { _ in true })
+            #expect(early.isEmpty && audit.needsVote(of: silent))
+            if let question = audit.question(for: silent) { audit.count(AuditAnswer(), to: question, by: silent) }
+        }
+        let decisions = audit.decide(own: Self.own, others: voters + 1, knows: { _ in true })
+        #expect(audit.suspects.isEmpty && audit.status.left == (voters == 0 ? 1 : 0))
+        return decisions
+    }
+
+    @Test("audit: without a member that cannot vote, a majority repairs a row, and a tie is reported")
+    func silentMember() {
+        #expect(decisions(voters: 2).map(\.isOpen) == [false])
+        #expect(decisions(voters: 1).map(\.isOpen) == [true])
+        #expect(decisions(voters: 0).isEmpty)
+    }
+
     enum Obstacle: CaseIterable { case missingVotes, storeFailure, versionInFlight, localWrite }
 
     @Test("audit: an open row stays open if the next pass cannot decide on it", arguments: Obstacle.allCases)

@@ -160,7 +160,6 @@ final class AgentChecks {
     func finish(in cluster: some ClusterView) -> [SimulationReport.CheckResult] {
         latestWrites.finish(referee, in: cluster)
         checkPeriodically()
-        if oracle.hasSkippedForeignRow { findings.violated(.differences, "no audit has repaired a foreign write", known: .auditBlocked) }
         let running = hosts.filter(\.isUp)
         recovery.finish(members: running)
         drops.finish(members: running)

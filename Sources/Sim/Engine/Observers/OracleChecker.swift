@@ -18,8 +18,6 @@ final class OracleChecker {
     private let hasClones: Bool
     /// The versions that a host may lack.
     private var refused = VersionSets()
-    /// A row that another program changed was left out, because audits repair nothing while the hosts' ledgers differ.
-    private(set) var hasSkippedForeignRow = false
 
     init(scenario: Scenario, faults: FaultPlan, hosts: [SimulatedHost], clock: VirtualClock, referee: Referee) {
         (self.scenario, self.hosts, self.clock, self.referee) = (scenario, hosts, clock, referee)
@@ -155,12 +153,6 @@ final class OracleChecker {
             let cursor = try reader.prepare(Statement("SELECT \(columns) FROM \(WorkloadTable.quote(name))"))
             var rows: [(key: [Value], values: [Value])] = []
             while let row = try cursor.next() { rows.append((Array(row.prefix(keys.count)), Array(row.dropFirst(keys.count)))) }
-            var outcome = outcome
-            if !refused.isEmpty {
-                let foreign = rows.filter { $0.values.contains(where: ForeignWriteAction.wrote) }.map(\.key)
-                outcome.tables[index].exempt.formUnion(foreign)
-                if !foreign.isEmpty { hasSkippedForeignRow = true }
-            }
             let lost = try lostVersions(of: name, columns: names, at: host, losses: losses)
             let difference = outcome.difference(
                 table: index, columns: checked, rows: rows,

@@ -7,4 +7,5 @@ package struct KnownFault: Hashable, Sendable {
 
     package static let restoredCloneDiffers = KnownFault(rawValue: "restored-clone-differs")
 
+    package static let allCases: [KnownFault] = [.restoredCloneDiffers]
 }

@@ -138,6 +138,9 @@ struct FeatureDraw {
         .milliseconds(random.duration(in: windows[random.below(windows.count)]).milliseconds)
     }
 
+    /// A moment that is not before the last window of faults.
+    mutating func lateMoment() -> Duration { max(moment(), windows[windows.count - 1].lowerBound) }
+
     mutating func length(from shortest: Duration = shortestFault, upTo longest: Duration) -> Duration {
         guard isStretched else { return .milliseconds(random.duration(in: shortest...longest).milliseconds) }
         return .milliseconds(random.logUniform(Int(shortest.milliseconds)...Int(longest.milliseconds)))

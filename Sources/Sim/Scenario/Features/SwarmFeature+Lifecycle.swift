@@ -41,7 +41,10 @@ extension SwarmFeature {
         ) { draw in
             let target = [("select", draw.lastNode)]
             let departure = draw.pick("remove", "permanent-crash", "shutdown")
-            draw.fault(departure, target + (departure == "remove" ? [("by", "node:0")] : []))
+            // Without a CA, simulated hosts have no denial file. A removed host goes on writing, and a wiped one would accept those writes
+            // later than tombstone GC allows.
+            let time = departure == "remove" && draw.has("tombstones") && draw.has("wipes") ? draw.lateMoment() : nil
+            draw.fault(departure, at: time, target + (departure == "remove" ? [("by", "node:0")] : []))
             draw.fault("force-leave", [("select", "node:1-\(draw.nodes - 1)"), ("by", "node:0"), ("every", "6s")])
             // A host that is gone for good must be removed, or its last writes count as lost.
             draw.fault("remove", target + [("by", "node:0"), ("at", "heal + 2s")])

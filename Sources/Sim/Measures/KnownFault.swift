@@ -5,7 +5,5 @@
 package struct KnownFault: Hashable, Sendable {
     package let rawValue: String
 
-    package static let restoredCloneDiffers = KnownFault(rawValue: "restored-clone-differs")
-
-    package static let allCases: [KnownFault] = [.restoredCloneDiffers]
+    package static let allCases: [KnownFault] = []
 }

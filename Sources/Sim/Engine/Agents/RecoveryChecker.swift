@@ -68,7 +68,7 @@ final class RecoveryChecker {
     }
 
     private func isExplained(_ problem: Symptom, at host: SimulatedHost) -> Bool {
-        if lasting.contains(where: { $0.matches(problem) && $0.knownFault == nil }) { return true }
+        if lasting.contains(where: { $0.matches(problem) }) { return true }
         switch (problem.kind, problem.subject) {
         case (.cutOff, "isolated"): return mayBeIsolated(host)
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
@@ -104,8 +104,7 @@ final class RecoveryChecker {
         let lacksWrites = AgentFindings.Report.unappliedWrites.matches
         findings.count(.recovery, isInForce: true)
         for problem in problems where !isExplained(problem, at: host) {
-            let fault = lasting.first { $0.matches(problem) }?.knownFault
-            findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)", known: fault)
+            findings.violated(.recovery, "node:\(host.index) has a health problem that no fault explains: \(problem.text)")
         }
         if !host.isReady, !problems.contains(where: lacksWrites) {
             findings.violated(.recovery, "node:\(host.index) is not ready" + problems.map { "; \($0.text)" }.joined())

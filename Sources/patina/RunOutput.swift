@@ -35,7 +35,13 @@ struct RunPrinter {
     private static func verdict(of runs: [Run]) -> SimulationReport.Verdict {
         // An unusable run may have hidden a failure.
         let passed = runs.allSatisfy(\.isUsable) ? runs.count { $0.verdict == .passed } : 0
-        return .init(passed: passed, failed: runs.count { $0.verdict == .failed })
+        return .init(passed: passed, failed: runs.count { $0.verdict == .failed } + uncovered(by: runs).count)
+    }
+
+    /// The `sometimes` checks that no seed has met. A single seed cannot refute one.
+    private static func uncovered(by runs: [Run]) -> [String] {
+        guard runs.count > 1, runs.allSatisfy(\.isUsable), runs.contains(where: \.report.valid) else { return [] }
+        return SimulationReport.uncovered(in: runs.map(\.report))
     }
 
     static func exit(after runs: [Run]) throws { if verdict(of: runs) != .passed { throw ExitCode(verdict(of: runs).exitCode) } }
@@ -60,11 +66,13 @@ struct RunPrinter {
         let (verdict, failed) = (Self.verdict(of: runs), runs.filter { $0.verdict == .failed })
         let (unusable, open) = (runs.count { !$0.isUsable }, runs.filter { $0.isUsable && $0.verdict == .noVerdict })
         let documents = runs.map { String($0.json.dropLast()) }.joined(separator: ",\n")
-        let isValid = runs.contains { $0.report.valid } && !runs.contains { $0.report.verdict == .failed }
+        let uncovered = Self.uncovered(by: runs)
+        let isValid = runs.contains { $0.report.valid } && !runs.contains { $0.report.verdict == .failed } && uncovered.isEmpty
         format.print(report: "{\"valid\": \(isValid), \"verdict\": \"\(verdict.rawValue)\", \"runs\": [\n\(documents)\n]}\n") {
             let word = failed.isEmpty && unusable > 0 ? "UNUSABLE" : verdict.word
             let rest = (unusable > 0 ? ", \(unusable) unusable" : "") + (open.isEmpty ? "" : ", \(open.count) without a verdict")
-            Output.line("\(word): \(runs[0].report.scenario): \(failed.count) of \(runs.count) seeds failed\(rest)\n")
+            let missed = uncovered.isEmpty ? "" : "; did not happen in any seed: \(uncovered.joined(separator: ", "))"
+            Output.line("\(word): \(runs[0].report.scenario): \(failed.count) of \(runs.count) seeds failed\(rest)\(missed)\n")
             defer { for line in changes(in: runs) { Output.line(line) } }
             if showsMetrics {
                 for run in runs { for line in lines(run) + [""] { Output.line(line) } }

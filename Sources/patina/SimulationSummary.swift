@@ -37,7 +37,7 @@ enum SimulationSummary {
 
         if let unseen = report.metrics.first(where: { $0.name == "host.unseen_writes" }), unseen.value > 0 {
             lines += [
-                "transactions that wrote to a column or table which a migration dropped: \(number(unseen.value)) (\(unseen.name))", "",
+                "transactions whose writes a migration has missed: \(number(unseen.value)) (\(unseen.name))", "",
             ]
         }
         if showsMetrics { lines += metrics(report) }

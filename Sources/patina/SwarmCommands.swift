@@ -138,6 +138,9 @@ struct SimMerge: ParsableCommand {
         }
         guard !report.isInterrupted else { throw Failure("a shard was interrupted: repeat its command with --resume", code: 2) }
         try SwarmSummary.print(report, format)
+        guard report.isComplete else {
+            throw Failure("only \(report.shards.count) of \(report.shardCount) shards were given, so the swarm has no verdict", code: 2)
+        }
     }
 }
 
@@ -175,7 +178,10 @@ enum SwarmSummary {
             }
         }
         guard report.verdict != .failed, report.isCovered else { throw ExitCode(1) }
-        guard report.valid else { throw Failure("no seed has a verdict; the checks that were not evaluated say why", code: 2) }
+        guard !report.valid else { return }
+        let faults = report.untestedFaults.joined(separator: " or ")
+        let which = report.unevaluatedRuns == report.runs ? "" : " in which \(faults) had an effect"
+        throw Failure("no seed\(which) has a verdict; the checks that were not evaluated, or sim run --swarm, say why", code: 2)
     }
 
     private static func lines(_ scrutiny: SwarmScrutiny, runs: UInt64) -> [String] {

@@ -275,7 +275,7 @@ def test_checks_that_were_not_evaluated(workspace: Workspace) -> None:
 
 
 def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
-    """A swarm does not pass without one of its faults, also if it is sharded."""
+    """Seeds do not pass for want of a fault, a shard or an event that must happen."""
     def verdict(command: str, scenario: Document, *options: object) -> str:
         return str(report(workspace, command, scenario, "--seeds", 8, *options)["verdict"])
 
@@ -289,6 +289,8 @@ def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
             verdict("sim swarm", scenario, "--shard", f"{shard}/2", "--out", f"{name}-{shard}")
         merge = [workspace.patina, "sim", "merge", f"{name}-1/swarm.json"]
         run([*merge, f"{name}-2/swarm.json"], cwd=workspace.directory, expect=code)
+        run(merge, cwd=workspace.directory, expect=2)
+    check_equal(verdict("sim run", in_sqlite(users()) | {"check": [{"sometimes": "malformed-input"}]}), "failed", "an event of no seed")
 
 
 def test_unmeasured_checks(workspace: Workspace) -> None:

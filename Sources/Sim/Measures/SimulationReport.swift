@@ -176,7 +176,7 @@ public struct SimulationReport: Hashable, Sendable {
     /// The names of `sometimes` checks that occurred in none of the runs. The scenario does not test what these claim.
     public static func uncovered(in reports: [SimulationReport]) -> [String] {
         guard let first = reports.first else { return [] }
-        return first.checks.filter(\.mustOccur).map(\.name).filter { name in
+        return first.checks.filter { $0.mustOccur && $0.isJudged }.map(\.name).filter { name in
             !reports.contains { report in report.checks.contains { $0.name == name && ($0.occurrences ?? 0) > 0 } }
         }
     }

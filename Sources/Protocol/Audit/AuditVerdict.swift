@@ -34,7 +34,7 @@ extension Audit.Suspect {
         guard let length = written.map(\.row.causalLength).max() else {
             guard row.isThere else { return .ours }
             // A row that no version wrote should not exist. But if most nodes have it, it was probably inserted deliberately.
-            guard 2 * all.count(where: { $0.row.isThere }) + (breaksTies ? 0 : 1) <= all.count else { return .open(.differs) }
+            guard 2 * all.count(where: { $0.row.isThere }) + (breaksTies ? 0 : excused.count) <= all.count else { return .open(.differs) }
             return .theirs(AuditedRow(key: row.key, causalLength: 0, cells: [], sentinel: nil))
         }
         let newest = written.filter { $0.row.causalLength == length }

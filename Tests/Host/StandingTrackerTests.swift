@@ -143,6 +143,18 @@ import Testing
         #expect(view.hosts[Self.peer]?.failures == [])
     }
 
+    @Test("standings: a setback that later ones have pushed off the list is not withdrawn")
+    func displacedSetback() {
+        let view = View()
+        var report = CheckEvidence.current(version: 100)
+        report.isChange = true
+        for (time, versions) in zip(1..., [3...3, 4...35, 5...35] as [ClosedRange<UInt64>]) {
+            report.setbacks = versions.map { .init(tag: UInt32($0), version: $0) }
+            view.at(time, nil, .init(checks: report, hasArrived: false, isMerged: { $0 < 3 }))
+        }
+        #expect(view.hosts[Self.peer]?.failures == Set([3] + Array(5...35)))
+    }
+
     @Test("standings: with failures that are not named, or were known before a restart, only the last known health is left")
     func unnamedFailures() {
         let (view, restarted) = (View(), View(failing: [Self.peer]))

@@ -71,7 +71,8 @@ struct AgentListeners: Sendable {
             node, host: name, catalogue: catalogue, logger: log.logger(label: "patina.services"), report: reports.take)
         let registry = ServiceRegistry(
             discovery, host: name, files: RegistrationFile(database: configuration.database.path).files,
-            syncsConsul: configuration.consul.isCopied, node: configuration.services.node)
+            syncsConsul: configuration.consul.isCopied, node: configuration.services.node,
+            restartTime: configuration.availability.restartTime)
         await registry.restore()
         let containers = configuration.containerWatcher(for: registry) { node.gossipAddress }
         let reload = ConfigurationReload(file: file, configuration, node: node)

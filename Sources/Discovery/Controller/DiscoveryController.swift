@@ -34,7 +34,7 @@ package final class DiscoveryController: Controller {
         host = ControlledHost(actor: actor, settings: settings, availability: AvailabilityBoard(unready), random: random)
         let index = ServiceCatalogue.initialIndex(at: host.wall, seed: host.seed())
         catalogue = ServiceCatalogue(index: index, availability: host.availability, changed: changed)
-        registry = ServiceRegistry(host, host: name, files: files)
+        registry = ServiceRegistry(host, host: name, files: files, restartTime: settings.availability.restartTime)
         feed = CatalogueFeed(host, into: catalogue)
         containers = engine.map { [host, registry] in
             ContainerWatcher(ControlledEngine(driver: $0, host: host), registry: registry) { ContainerSettings() }

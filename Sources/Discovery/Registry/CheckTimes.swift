@@ -73,8 +73,8 @@ struct CheckTimes: Equatable, Sendable {
     }
 
     /// For how much longer a stale result may stand: as long as it would if the agent had not come back.
-    func timeToVerify(wall: Int64) -> Duration {
+    func timeToVerify(wall: Int64, within limit: Duration = restartTime) -> Duration {
         let age = Duration.milliseconds(wall - runningAt)
-        return age < .zero || !hasStopped || hasLeft ? .zero : max(.zero, Self.restartTime - Self.reportingTime - age)
+        return age < .zero || !hasStopped || hasLeft ? .zero : max(.zero, min(limit, Self.restartTime) - Self.reportingTime - age)
     }
 }

@@ -22,7 +22,7 @@ struct CheckBacklog {
     var withdrawals: [UInt64: Withdrawal] = [:]
     var withdrawalCount: UInt64 = 0
     /// The latest stored changes for the worse that still hold, oldest first.
-    var setbacks: [(check: String, setback: CheckEvidence.Setback)] = []
+    var setbacks: [(check: String, setback: CheckEvidence.Setback, isReplaced: Bool)] = []
     /// The sync from a Consul agent cannot store its rows.
     var hasUnstoredCopies = false
     /// The last version that the registry has written.
@@ -41,7 +41,7 @@ extension ServiceRegistry {
     /// Takes over the results from before the start that are still fresh. The other checks must run again before the host is trusted.
     func judgeStoredResults(_ times: CheckTimes?) {
         let (now, wall) = (backend.now, backend.wall)
-        backlog.verifyingEnd = now + (times?.timeToVerify(wall: wall) ?? .zero)
+        backlog.verifyingEnd = now + (times?.timeToVerify(wall: wall, within: restartTime) ?? .zero)
         for id in checks.keys.sorted() {
             guard let check = checks[id]?.definition else { continue }
             let lifetime = CheckTimes.lifetime(of: check)
@@ -76,6 +76,13 @@ extension ServiceRegistry {
         reportEvidence()
         guard await backend.sleep(for: max(.zero, backlog.verifyingEnd - backend.now)) else { return }
         for id in backlog.awaited.sorted() where backlog.awaited.contains(id) && !isEnding { await giveUp(on: id) }
+    }
+
+    /// Call before a stop. The peers trust this host again, and would let its stale results stand for a whole further restart.
+    func failAwaitedChecks() async {
+        for id in backlog.awaited.sorted() { backend.start { await self.giveUp(on: id) } }
+        let deadline = backend.now + Limits.storingTime
+        while !backlog.awaited.isEmpty, backend.now < deadline, await backend.sleep(for: Limits.storingTime / 100) {}
     }
 
     private func giveUp(on id: String) async {
@@ -131,11 +138,18 @@ extension ServiceRegistry {
     /// The registry has written this version, which it announces to its peers.
     func noteWritten(_ changes: [ServiceRowChange], as version: UInt64) {
         for change in changes where change.place.node == rows.host {
-            guard let (check, status) = change.verdict else { continue }
+            guard case (let check, var status)? = change.verdict else { continue }
+            // A new instance may have another address, so the deregistered one stays out wherever the new row is missing.
+            let isReplaced = change.table == .services && status == .passing
+            if isReplaced {
+                guard backlog.setbacks.contains(where: { $0.check == check && !$0.isReplaced }) else { continue }
+                status = .critical
+            }
             backlog.setbacks.removeAll { $0.check == check }
             guard status != .passing else { continue }
             if backlog.setbacks.count == CheckEvidence.failureLimit { backlog.setbacks.removeFirst() }
-            backlog.setbacks.append((check, .init(tag: CheckEvidence.tag(ofCheck: check, status: status.rawValue), version: version)))
+            let tag = CheckEvidence.tag(ofCheck: check, status: status.rawValue)
+            backlog.setbacks.append((check, .init(tag: tag, version: version), isReplaced))
         }
         backlog.version = max(backlog.version, version)
         if backlog.reported != nil { reportEvidenceSoon() }
@@ -182,7 +196,12 @@ extension ServiceRegistry {
             own.unstored[withdrawal.check] = OwnChecks.Result(status: ServiceHealth.critical.rawValue, output: HealthCheck.unstoredOutput)
         }
         let failures = own.unstored.filter { backlog.unstored[$0.key] != false }.map { CheckEvidence.tag(ofCheck: $0, status: $1.status) }
-        if !backlog.hasUnstoredCopies, failures.count <= CheckEvidence.failureLimit { own.evidence.failures = failures.sorted() }
+        if failures.count > CheckEvidence.failureLimit {
+            // An empty list in a current report would withdraw those that were named before.
+            if own.evidence.isCurrent { own.evidence.state = .unpublished }
+        } else if !backlog.hasUnstoredCopies {
+            own.evidence.failures = failures.sorted()
+        }
         guard own != backlog.reported else { return }
         backlog.reported = own
         backend.report(own)

@@ -53,6 +53,7 @@ extension ServiceRegistry {
     }
 
     public func stop() async {
+        await failAwaitedChecks()
         isEnding = true
         for task in tasks + checks.keys.sorted().compactMap({ checks[$0]?.task }) { task.cancel() }
         await timekeeper?.value

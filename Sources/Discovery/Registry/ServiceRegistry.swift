@@ -114,6 +114,8 @@ public actor ServiceRegistry {
     var hasClaimedName = false
     var isEnding = false
     var backlog = CheckBacklog()
+    /// See `AvailabilitySettings.restartTime`.
+    let restartTime: Duration
     /// The tasks that run until the registry stops, apart from those of the checks.
     var tasks: [Task<Void, Never>] = []
     /// The one of them that writes the `CheckTimes`.
@@ -140,17 +142,19 @@ public actor ServiceRegistry {
     ///   - syncsConsul: this agent syncs services from a local Consul agent. Once that is turned off, the synced rows are deleted.
     ///   - node: this host's address and metadata. Once they are no longer given, their row is deleted.
     package init(
-        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool = false, node: NodeDefinition = NodeDefinition()
+        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool = false, node: NodeDefinition = NodeDefinition(),
+        restartTime: Duration = AvailabilitySettings().restartTime
     ) {
-        self.init(backend, host: host, files: files, syncsConsul: syncsConsul, node: node, rounds: Rounds())
+        self.init(backend, host: host, files: files, syncsConsul: syncsConsul, node: node, restartTime: restartTime, rounds: Rounds())
     }
 
     init(
-        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, node: NodeDefinition = NodeDefinition(), rounds: Rounds
+        _ backend: any DiscoveryHost, host: String, files: Files, syncsConsul: Bool, node: NodeDefinition = NodeDefinition(),
+        restartTime: Duration = AvailabilitySettings().restartTime, rounds: Rounds
     ) {
         (self.backend, self.rounds, self.syncsConsul, ownNode, executor) = (backend, rounds, syncsConsul, node, backend.executor)
         (rows, startedAt) = (ServiceRows(host: host) { backend.wall }, backend.wall)
-        (journal, timesFile) = (ServiceJournal(files.definitions), files.times)
+        (journal, timesFile, self.restartTime) = (ServiceJournal(files.definitions), files.times, restartTime)
     }
 
     /// Makes registrations visible in the feed's catalog before they are acknowledged.

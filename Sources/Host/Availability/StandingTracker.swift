@@ -15,6 +15,9 @@ struct StandingTracker {
     /// How long a member that was in doubt stays so after its return, while its evidence is missing.
     static let returnTime = Duration.seconds(15)
 
+    /// The most setbacks of one member that are applied from memory. They outlast the reports that named them.
+    static let setbackLimit = 8 * CheckEvidence.failureLimit
+
     /// What the node knows about the checks of a member.
     struct Evidence {
         /// Nil if it has not reported on them since it started or returned.
@@ -47,6 +50,13 @@ struct StandingTracker {
         var gapDeadline: Instant?
     }
 
+    private struct Setback {
+        var version: UInt64
+        var since: Instant
+        /// The generation of the member's process that can withdraw it; nil once that one may have forgotten it.
+        var author: UInt64?
+    }
+
     private struct Entry {
         var host: ServiceHost
         var wait: Wait?
@@ -55,7 +65,7 @@ struct StandingTracker {
         /// The failures that it has named because it could not store them.
         var unstored: Set<UInt32> = []
         /// The setbacks that it has stored and this node has not merged, by tag.
-        var unmerged: [UInt32: (version: UInt64, since: Instant)] = [:]
+        var unmerged: [UInt32: Setback] = [:]
         var isEphemeral = false
         /// The protocol has forgotten it, but it may only be cut off.
         var isForgotten = false
@@ -214,16 +224,23 @@ struct StandingTracker {
         if evidence.hasArrived || now >= deadline { entry.wait = nil }
     }
 
-    /// A setback holds while the member names it, or until the member's next process has changed something.
+    /// A setback holds until its rows are here, or until it is withdrawn. Its absence from a report shows that only if the process would
+    /// still name it: a full list has lost its oldest ones, and a new process knows none.
     private func trackSetbacks(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
-        let known = entry.unmerged
+        let (known, generation, named) = (entry.unmerged, entry.host.record.generation, evidence.checks?.setbacks ?? [])
+        let forgotten = named.count < CheckEvidence.failureLimit ? 0 : named[0].version
         // Its version may never arrive, so the rows of the member's latest change end it too.
-        let isOutdated = evidence.checks.map { $0.isChange || $0.isCurrent && evidence.hasArrived } == true
-        // unordered: a dictionary.
-        entry.unmerged = isOutdated ? [:] : known.filter { !evidence.isMerged($0.value.version) }
-        for setback in evidence.checks?.setbacks ?? []
-        where entry.unmerged.count < CheckEvidence.failureLimit && !evidence.isMerged(setback.version) {
-            entry.unmerged[setback.tag] = (setback.version, known[setback.tag]?.since ?? now)
+        let hasRows = evidence.checks?.isCurrent == true && evidence.hasArrived
+        entry.unmerged = [:]
+        for setback in named where !evidence.isMerged(setback.version) {
+            let old = known[setback.tag]
+            let author = old?.version == setback.version ? old?.author : generation
+            entry.unmerged[setback.tag] = Setback(version: setback.version, since: old?.since ?? now, author: author)
+        }
+        for (tag, var setback) in hasRows ? [] : known.sorted(by: { ($0.value.version, $0.key) < ($1.value.version, $1.key) })
+        where entry.unmerged.count < Self.setbackLimit && !named.contains(where: { $0.tag == tag }) && !evidence.isMerged(setback.version) {
+            if setback.version <= forgotten { setback.author = nil }
+            if evidence.checks?.isChange != true || setback.author != generation { entry.unmerged[tag] = setback }
         }
         // unordered: a set.
         entry.host.failures = entry.unstored.union(entry.unmerged.filter { now - $0.value.since >= Self.mergeTime }.keys)

@@ -194,6 +194,7 @@ import Testing
         times.expiries["up"] = Self.stop + 10_000
         #expect(rest(times, ttl, after: -5, 0, 10) == [0, 10, 0])
         #expect(times.timeToVerify(wall: Self.stop + 10_000) == .seconds(3) && times.timeToVerify(wall: Self.stop + 60_000) == .zero)
+        #expect(times.timeToVerify(wall: Self.stop + 10_000, within: .zero) == .zero)
         // A process that was killed may have had an update after it wrote the file.
         times.hasStopped = false
         #expect(times.grace(of: ttl, wall: Self.stop) == .seconds(15) && times.grace(of: ttl, wall: Self.stop + 15_000) == nil)

@@ -14,7 +14,7 @@ KNOWN_FAULTS = {}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 7488),
-    "built-ins-queued": ("live instances are served", 8038),
+    "built-ins-queued": ("live instances are served", 8092),
     "claims-ignored": ("dead instances are not served", 2),
     "deferred-taken-as-applied": ("reads show whole transactions", 7063),
     "definitions-lag": ("migrations are serial or reported", 8051),

@@ -122,6 +122,14 @@ import Testing
         #expect(try Self.verdict(certain, of: evidence, once: .seconds(2)).unusableReasons == [])
     }
 
+    @Test("live error: an application's deadline is required, and its relaxed variant is not reported")
+    func applicationDeadline() throws {
+        let deadline = "[[check]]\neventually = \"caught-up\"\nafter = \"cut.end\"\nwithin = \"5s\"\n"
+        let rule = "[[check]]\nat-rest = \"empty\"\nname = \"no rows\"\nquery = \"SELECT 1 FROM items WHERE 0\"\n"
+        let verdict = try Self.verdict(deadline + rule, of: try Self.recorded(), usual: .milliseconds(1))
+        #expect(verdict.report.checks.filter { $0.name.hasPrefix("eventually caught-up") }.map(\.isRequired) == [true])
+    }
+
     @Test("live error: a deadline that ends with the run is in doubt when the relay may have taken a tenth of its time")
     func lastDeadline() throws {
         let check = "[[check]]\neventually = \"members-agree\"\nafter = \"13s\"\nwithin = \"1s\"\n"

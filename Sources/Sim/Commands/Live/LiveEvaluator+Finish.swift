@@ -48,10 +48,13 @@ extension LiveEvaluator {
             results[index].valid = true
             results[index].detail = "not evaluated: \(reason)"
         }
+        // The referee needs a result for each of its checks, which include the relaxed ones. Those must not count as evaluated.
+        let relaxed = Array(extended.dropFirst(scenario.checks.count))
+        results += relaxed.map { SimulationReport.CheckResult(name: $0.name, valid: true, detail: "", isJudged: false) }
         referee.requireOwnChecks(in: &results) { unevaluated($0) == nil }
+        results.removeLast(relaxed.count)
         results += evidence.rules?.results(in: self, hasWrites: referee.hasWrites) ?? []
-        let uncertain = errorAnalysis.uncertain(
-            results, relaxedChecks: Array(extended.dropFirst(scenario.checks.count)), corrected: timings.corrected)
+        let uncertain = errorAnalysis.uncertain(results, relaxedChecks: relaxed, corrected: timings.corrected)
         for index in uncertain { results[index].detail += "; the relay's delay error may have decided this result" }
         results += separations
         results += (evidence.rules?.errors ?? []) + referee.workloads.results

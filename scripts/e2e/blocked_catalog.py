@@ -13,6 +13,7 @@ from support import CatalogAgent, Client, Workspace, check, check_equal, wait_un
 PATIENCE = 60
 # More than fit into a health report.
 MANY = 33
+ENDLESS = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) INSERT INTO rows (id, number) SELECT 1, count(*) FROM n"
 
 
 def pair(workspace: Workspace) -> tuple[CatalogAgent, CatalogAgent]:
@@ -71,7 +72,10 @@ def test_too_many_withdrawals(workspace: Workspace) -> None:
     for port in range(1, MANY + 1):
         put(owner, "service/register", Name="web", ID=f"web{port}", Port=port)
     wait_for_ports(observer, list(range(1, MANY + 1)), "the instances")
-    with concurrent.futures.ThreadPoolExecutor(MANY) as pool, locked(owner):
+    with concurrent.futures.ThreadPoolExecutor(MANY + 1) as pool, contextlib.ExitStack() as ending:
+        ending.callback(owner.kill)
+        pool.submit(owner.client(PATIENCE).execute, ENDLESS)
+        time.sleep(0.5)
         for port in range(1, MANY):
             pool.submit(put, owner, f"service/deregister/web{port}")
         wait_for_ports(observer, [MANY], "the waiting deregistrations")

@@ -1,7 +1,7 @@
 """What `sim swarm --all` finds without a scenario that was written for it, and how a long search is resumed.
 
 The seeds are pinned, so that no search has to be repeated. After a change of the draw, find a new one with
-`patina sim swarm --all --seeds 1000` and `--set node.mutant=NAME` or `--set node.checks.accept_known_faults=false`.
+`patina sim swarm --all --seeds 1000` and `--set node.mutant=NAME`.
 """
 
 import concurrent.futures
@@ -10,7 +10,6 @@ import subprocess
 
 from support import check, check_equal, cores, cpu_bound, nightly, run, time_limit, wait_until
 
-KNOWN_FAULTS = {}
 # The guards of the host, with the check that notices each one's absence, and a seed in which it does.
 HOST_MUTANTS = {
     "archives-trusted": ("a revert restores all values", 7488),
@@ -79,17 +78,6 @@ def swarm(workspace, *options):
 def in_parallel(function, items):
     with concurrent.futures.ThreadPoolExecutor(cores()) as pool:
         list(pool.map(function, items))
-
-
-@cpu_bound
-@time_limit(600)
-def test_known_faults(workspace):
-    """Each is found at its seed. The fix of a fault removes it from `KnownFault` and from this list."""
-    def one(name):
-        found = failures(workspace, KNOWN_FAULTS[name], "--set", "node.checks.accept_known_faults=false")
-        check(any(detail.endswith(f"(known fault {name})") for detail in found.values()), f"{name} is not among {found}")
-
-    in_parallel(one, KNOWN_FAULTS)
 
 
 @nightly

@@ -23,8 +23,9 @@ extension Store {
             return .identityGivenUp
         case .renumber:
             let version = try reissue(above: resolution.floor, copy: resolution.copy)
-            if version != nil, catalog.tables.contains(where: { ControlTable.includes($0.name) }) {
-                // Each control table is reissued in a version of its own.
+            if version != nil, catalog.tables.contains(where: { ControlTable.includes($0.name) || BuiltInTableNames.all.contains($0.name) })
+            {
+                // These tables are reissued in versions of their own.
                 let ranges = ledger[actor]?.complete.ranges.filter { $0.upperBound > resolution.floor } ?? []
                 return .renumbered(ranges.map { .completed(actor, versions: $0) })
             }
@@ -93,9 +94,24 @@ extension Store {
         let rows = try VersionReissuer(replica: replica).listedRows(of: site, above: floor)
         // Receivers recognise the changes to a control table only in a version of their own.
         let control = ControlTable.allCases.compactMap { catalog.table(named: $0.name)?.id }
+        let groups = control.map { [$0] } + [try separableBuiltIns(of: site, above: floor)]
         var last: UInt64?
-        for table in control { last = try reissue(rows.filter { $0.table == table }, of: site, above: floor) ?? last }
-        return try reissue(rows.filter { !control.contains($0.table) }, of: site, above: floor) ?? last
+        for group in groups { last = try reissue(rows.filter { group.contains($0.table) }, of: site, above: floor) ?? last }
+        return try reissue(rows.filter { !groups.joined().contains($0.table) }, of: site, above: floor) ?? last
+    }
+
+    /// The ids of the built-in tables, whose rows must not wait for the application's; none if a transaction has written both.
+    private func separableBuiltIns(of site: Int, above floor: UInt64) throws(StoreError) -> [Int64] {
+        let ids = BuiltInTableNames.all.compactMap { catalog.table(named: $0)?.id }
+        let versions = try connection.prepareUncached("SELECT keys FROM __patina_versions WHERE id BETWEEN ?1 AND ?2")
+        try versions.bind(1, Bookkeeping.versionID(site, floor + 1))
+        try versions.bind(2, Bookkeeping.versionID(site, Bookkeeping.lastVersion))
+        var isMixed = false
+        while try versions.step() {
+            let tables = (try? KeyList.tables(versions.blob(0), in: catalog)) ?? []
+            isMixed = isMixed || tables.contains(where: ids.contains) && !tables.allSatisfy(ids.contains)
+        }
+        return isMixed ? [] : ids
     }
 
     private func reissue(_ rows: [(table: Int64, row: ListedRow)], of site: Int, above floor: UInt64) throws(StoreError) -> UInt64? {

@@ -92,7 +92,7 @@ extension ServiceRegistry {
         let isCritical = check.result.status >= .critical
         var settled = checks[id]?.streak.count(result, of: check.definition)
         checks[id]?.isProvisional = false
-        if check.isProvisional {
+        if check.isProvisional || check.found == nil && check.written == Self.missingResult {
             settled = result
         } else if result.status >= .critical {
             // The thresholds for failures protect a healthy status, unless it is stale.

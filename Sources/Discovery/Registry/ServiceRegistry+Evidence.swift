@@ -23,6 +23,8 @@ struct CheckBacklog {
     var withdrawalCount: UInt64 = 0
     /// The latest stored changes for the worse that still hold, oldest first.
     var setbacks: [(check: String, setback: CheckEvidence.Setback, isReplaced: Bool)] = []
+    /// The version of the last setback that has dropped off that list.
+    var forgottenVersion: UInt64 = 0
     /// The sync from a Consul agent cannot store its rows.
     var hasUnstoredCopies = false
     /// The last version that the registry has written.
@@ -34,10 +36,24 @@ struct CheckBacklog {
     var state: CheckEvidence.State {
         !unverified.isEmpty ? .verifying : hasUnstoredCopies || unstored.values.contains(true) ? .unpublished : .current
     }
+
+    var reportedSetbacks: [CheckEvidence.Setback] {
+        let mark = CheckEvidence.Setback(tag: CheckEvidence.Setback.forgottenTag, version: forgottenVersion)
+        return (forgottenVersion > 0 && setbacks.count < CheckEvidence.failureLimit ? [mark] : []) + setbacks.map(\.setback)
+    }
+
+    mutating func note(_ status: ServiceHealth, of check: String, in version: UInt64, isReplaced: Bool = false) {
+        setbacks.removeAll { $0.check == check }
+        guard status != .passing else { return }
+        if setbacks.count == CheckEvidence.failureLimit { forgottenVersion = setbacks.removeFirst().setback.version }
+        setbacks.append((check, .init(tag: CheckEvidence.tag(ofCheck: check, status: status.rawValue), version: version), isReplaced))
+    }
 }
 
 /// Tells the host whether the tables have the results of its checks, which it passes on to its peers as `CheckEvidence`.
 extension ServiceRegistry {
+    static let missingResult = CheckResult(.critical, "No result since the agent started")
+
     /// Takes over the results from before the start that are still fresh. The other checks must run again before the host is trusted.
     func judgeStoredResults(_ times: CheckTimes?) {
         let (now, wall) = (backend.now, backend.wall)
@@ -88,7 +104,7 @@ extension ServiceRegistry {
     private func giveUp(on id: String) async {
         guard let check = checks[id] else { return }
         checks[id]?.isProvisional = check.found == nil && check.result.status < .critical
-        try? await take(check.found ?? CheckResult(.critical, "No result since the agent started"), of: id)
+        try? await take(check.found ?? Self.missingResult, of: id)
     }
 
     /// The table has the check's latest result, or the check is gone.
@@ -138,18 +154,17 @@ extension ServiceRegistry {
     /// The registry has written this version, which it announces to its peers.
     func noteWritten(_ changes: [ServiceRowChange], as version: UInt64) {
         for change in changes where change.place.node == rows.host {
-            guard case (let check, var status)? = change.verdict else { continue }
-            // A new instance may have another address, so the deregistered one stays out wherever the new row is missing.
-            let isReplaced = change.table == .services && status == .passing
-            if isReplaced {
-                guard backlog.setbacks.contains(where: { $0.check == check && !$0.isReplaced }) else { continue }
-                status = .critical
+            if let (check, status) = change.verdict {
+                if change.table == .checks || status != .passing {
+                    backlog.note(status, of: check, in: version)
+                } else if backlog.setbacks.contains(where: { $0.check == check && !$0.isReplaced }) {
+                    // A new instance may have another address, so the deregistered one stays out wherever the new row is missing.
+                    backlog.note(.critical, of: check, in: version, isReplaced: true)
+                }
             }
-            backlog.setbacks.removeAll { $0.check == check }
-            guard status != .passing else { continue }
-            if backlog.setbacks.count == CheckEvidence.failureLimit { backlog.setbacks.removeFirst() }
-            let tag = CheckEvidence.tag(ofCheck: check, status: status.rawValue)
-            backlog.setbacks.append((check, .init(tag: tag, version: version), isReplaced))
+            if let service = change.outdatedService {
+                backlog.note(.critical, of: HealthCheck.deregistrationID(of: service), in: version, isReplaced: true)
+            }
         }
         backlog.version = max(backlog.version, version)
         if backlog.reported != nil { reportEvidenceSoon() }
@@ -186,7 +201,7 @@ extension ServiceRegistry {
 
     private func reportEvidence() {
         var own = OwnChecks(CheckEvidence(backlog.state, version: backlog.version))
-        (own.evidence.leaves, own.evidence.setbacks) = (backlog.leaves, backlog.setbacks.map(\.setback))
+        (own.evidence.leaves, own.evidence.setbacks) = (backlog.leaves, backlog.reportedSetbacks)
         // unordered: a dictionary.
         for id in backlog.unstored.keys {
             own.unstored[id] = checks[id].map { OwnChecks.Result(status: $0.result.status.rawValue, output: $0.result.output) }

@@ -347,6 +347,9 @@ public actor ServiceRegistry {
             // A service that has never had details needs no lookup of them.
             let hasDetails = !service.details.isEmpty || services[service.id]?.details.isEmpty == false
             changed.append(rows.put(service).with(hasDetails ? service.details : nil))
+            if let old = services[service.id], old.address !== service.address || old.port != service.port {
+                changed[changed.count - 1].outdatedService = service.id
+            }
             // The rows of its remaining checks contain the service name too.
             if let old = services[service.id], old.name !== service.name {
                 let others = (checkIDs[service.id] ?? []).subtracting(change.checks.map(\.id) + change.replaced).sorted()
@@ -360,6 +363,9 @@ public actor ServiceRegistry {
             let old = checks[check.id]
             changed.append(
                 rows.register(check, of: name, old?.result ?? CheckResult(check.status, ""), keepsResult: old?.isInherited == true))
+            if old == nil, check.status != .passing, services[check.serviceID] != nil {
+                changed[changed.count - 1].outdatedService = check.serviceID
+            }
         }
         return changed
     }

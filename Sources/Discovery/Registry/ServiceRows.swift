@@ -16,6 +16,8 @@ struct ServiceRowChange: Sendable {
     var stamp: UInt64?
     /// The status that the change gives a check, for `CheckEvidence`. A deleted check counts as passing.
     var verdict: (check: String, status: ServiceHealth)?
+    /// The ID of an instance whose earlier rows must not be served, because it has moved or has got a check that does not pass.
+    var outdatedService: String?
 
     var detailsKey: RecordDetails.Key {
         RecordDetails.Key(node: place.node, kind: table == .services ? .service : table == .checks ? .check : .node, id: place.id)

@@ -225,14 +225,14 @@ struct StandingTracker {
     }
 
     /// A setback holds until its rows are here, or until it is withdrawn. Its absence from a report shows that only if the process would
-    /// still name it: a full list has lost its oldest ones, and a new process knows none.
+    /// still name it: a list loses its oldest ones, and a new process knows none.
     private func trackSetbacks(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
         let (known, generation, named) = (entry.unmerged, entry.host.record.generation, evidence.checks?.setbacks ?? [])
-        let forgotten = named.count < CheckEvidence.failureLimit ? 0 : named[0].version
+        let forgotten = named.count == CheckEvidence.failureLimit || named.first?.isMark == true ? named[0].version : 0
         // Its version may never arrive, so the rows of the member's latest change end it too.
         let hasRows = evidence.checks?.isCurrent == true && evidence.hasArrived
         entry.unmerged = [:]
-        for setback in named where !evidence.isMerged(setback.version) {
+        for setback in named where !setback.isMark && !evidence.isMerged(setback.version) {
             let old = known[setback.tag]
             let author = old?.version == setback.version ? old?.author : generation
             entry.unmerged[setback.tag] = Setback(version: setback.version, since: old?.since ?? now, author: author)
@@ -271,4 +271,11 @@ struct StandingTracker {
         guard !row.attributes.isEmpty else { return }
         (entry.host.name, entry.host.region, entry.isEphemeral) = (row.attributes.host, row.attributes.region, row.attributes.isEphemeral)
     }
+}
+
+extension CheckEvidence.Setback {
+    /// A list that has lost setbacks and is no longer full begins with this tag, and the version of the last lost one.
+    package static let forgottenTag: UInt32 = 0
+
+    fileprivate var isMark: Bool { tag == Self.forgottenTag }
 }

@@ -55,7 +55,8 @@ struct MigrationCommit {
         let needsLease = isUnit && (!written.isEmpty || !discards.isEmpty || state.client?.isMigration == true)
         if needsLease, state.client?.mayRestart == true { try lease.require() }
         let touched = writtenIDs + used.sorted() + discards.map(\.subject.table)
-        let grant = needsLease ? try lease.confirm(tables: touched + constrainedTables(of: transaction)) : nil
+        let linked = try linkedTables(of: BytewiseSet(writtenIDs), in: transaction)
+        let grant = needsLease ? try lease.confirm(tables: touched + constrainedTables(of: transaction) + linked) : nil
         end.notices = grant?.notices ?? []
         // Statements that wait for the writer may have values of the old type.
         if discards.contains(where: { $0.subject.conversion != nil }) { replica.countMigration() }
@@ -111,6 +112,16 @@ struct MigrationCommit {
             guard isLate else { return [id] + parents }
             guard let old = transaction.original.table(id: id) else { return [] }
             return TableRedefinition(from: old, to: new).uncheckedColumns.contains { old.column(id: $0) != nil } ? [id] : []
+        }.filter { transaction.original.table(id: $0) != nil }
+    }
+
+    /// The ids of the parents and children of the written tables. Their held writes must be checked against the migration's rows.
+    private func linkedTables(of written: BytewiseSet, in transaction: SchemaTransaction) throws(StoreError) -> [String] {
+        guard !written.isEmpty, (state.client?.terms ?? MigrationTerms.none) != MigrationTerms.none else { return [] }
+        return try replica.declarations().schema.visibleTables.flatMap { table -> [String] in
+            let parents = table.constraints.compactMap { if case .foreignKey(let key) = $0.kind { key.parentTable } else { nil } }
+            if written.contains(table.id) { return parents }
+            return parents.contains { written.contains($0) } ? [table.id] : []
         }.filter { transaction.original.table(id: $0) != nil }
     }
 

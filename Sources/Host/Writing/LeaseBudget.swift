@@ -45,6 +45,8 @@ package struct LeaseBudget {
         if isWanted, isUrgent { urgentIdle += clientWait }
         now = end
         if hasRequest { lastRequest = end }
+        // A data migration may send a statement for each row, and cannot be split. Only its single pauses are limited.
+        if hasRequest, holdsOtherHosts { (idle, urgentIdle) = (.zero, .zero) }
     }
 
     package mutating func ran(until end: Instant, isWanted: Bool) {

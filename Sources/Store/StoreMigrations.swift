@@ -46,6 +46,7 @@ package struct StoreMigrations {
     /// Grows with each commit that merges a peer's migration, or converts a column here.
     package var count: UInt64 { replica.shared.migrations }
 
+    package var versionTables: [String] { replica.options.sharedSchema.versionTables }
     package var isRebuilding: Bool { !replica.shared.rebuilding.isEmpty }
     package var isHoldingTables: Bool { replica.shared.isHolding }
     /// It holds only the tables that the migration has used.

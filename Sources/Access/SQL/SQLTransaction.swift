@@ -64,6 +64,8 @@ package struct SessionSchema: Sendable {
     package var allowsExpressionFunctions = false
     /// Grows with each migration of another host that this node has applied, and with each of its own that converts a column.
     package var migrations: UInt64 = 0
+    /// The folded names of the tables in which migration tools record their progress.
+    package var versionTables: BytewiseSet = []
 
     package init(revision: UInt64, declared: DeclaredSchema, isShared: Bool) {
         self.revision = revision

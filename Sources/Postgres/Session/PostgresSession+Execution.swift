@@ -79,6 +79,7 @@ extension PostgresSession {
         if plan.locksRows || transaction.isRepeatable, !transaction.holdsWriter, try !isWholeTransaction() {
             if plan.locksRows { try takeWriter() } else { try isolate(plan) }
         }
+        if variables.effective.migration != .none { try noteVersionRead(of: plan) }
         guard let handle = transaction.handle else {
             if transaction.isExplicit { noteRead(of: plan) }
             return try readCommitted(statement, plan, encoder: encoder)
@@ -192,6 +193,7 @@ extension PostgresSession {
     {
         let (binding, revision) = (plan?.binding, plan?.revision ?? scopeRevision)
         shared.statistics.writes.add(1, ordering: .relaxed)
+        if migrationsAtVersionRead != nil { try checkVersionRead() }
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
             var sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql
@@ -238,20 +240,6 @@ extension PostgresSession {
     }
 
     // MARK: DDL
-
-    /// The number of migrations that the client can have seen. Queries see a migration's rows shortly before its schema is published.
-    func visibleMigrations() throws -> UInt64 {
-        if let handle = transaction.handle { return handle.schema.migrations }
-        _ = try sql.awaitSchemaRevision()
-        return sql.migrations
-    }
-
-    /// A migration tool reads its version table at the start of the block. After another host's migration, it would repeat that one.
-    private func checkMigrations() throws {
-        guard let known = transaction.migrations, known != schema.migrations else { return }
-        throw PostgresError(
-            "40001", "another transaction has migrated the schema since this transaction began", hint: "Retry the transaction.")
-    }
 
     /// DDL that has waited behind other DDL is translated again, unless that was a migration, which it might repeat.
     private func define(_ entry: ParseTree.Entry) throws -> StatementOutcome {

@@ -73,6 +73,7 @@ extension PostgresSession {
         guard transaction.block != .none else { return }
         portals.keep { $0.isHeld && (isCommitted || $0.number <= transaction.lastPortal) }
         releaseHandle()
+        if transaction.hasCheckedVersionRead, migrationsAtVersionRead != nil { migrationsAtVersionRead = sql.migrations }
         if var original = transaction.originalVariables {
             if isCommitted {
                 original = variables

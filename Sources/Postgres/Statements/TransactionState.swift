@@ -40,6 +40,8 @@ struct TransactionState {
     var block = Block.none
     /// `SessionSchema.migrations` when the block began.
     var migrations: UInt64?
+    /// It has written, and no other host had migrated since the session read a version table.
+    var hasCheckedVersionRead = false
     var isolation = ""
     var isReadOnly = false
     var isDeferrable = false

@@ -68,6 +68,7 @@ final class SchemaPublisher: Sendable {
         var schema = SessionSchema(revision: revisions.wrappingAdd(1, ordering: .relaxed).newValue, declared: declared, isShared: isShared)
         schema.migrations = store.migrations.count
         schema.allowsExpressionFunctions = allowsFunctions
+        schema.versionTables = BytewiseSet(store.migrations.versionTables.map(folded))
         return schema
     }
 }

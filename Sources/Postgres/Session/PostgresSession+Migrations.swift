@@ -1,0 +1,41 @@
+import PatinaAccess
+import PatinaCore
+import PatinaPostgresTypes
+import PatinaStore
+
+/// Keeps a migration tool from repeating a migration that another host has run since the tool read its version table.
+extension PostgresSession {
+    /// The number of migrations that the client can have seen. Queries see a migration's rows shortly before its schema is published.
+    func visibleMigrations() throws -> UInt64 {
+        if let handle = transaction.handle { return handle.schema.migrations }
+        _ = try sql.awaitSchemaRevision()
+        return sql.migrations
+    }
+
+    /// Most tools read their version table at the start of the block.
+    func checkMigrations() throws {
+        guard let known = transaction.migrations, known != schema.migrations else { return }
+        throw PostgresError(
+            "40001", "another transaction has migrated the schema since this transaction began", hint: "Retry the transaction.")
+    }
+
+    /// Django and Rails read it before the block. Call before each query of a session whose transactions are declared to be migrations.
+    func noteVersionRead(of plan: StatementPlan) throws {
+        let names = schema.versionTables
+        guard plan.tables.contains(where: { names.contains(folded($0)) }) else { return }
+        // Under the lease, the tool decides afresh.
+        migrationsAtVersionRead = transaction.holdsWriter ? nil : try visibleMigrations()
+    }
+
+    /// Call before a write. The check is made once for each transaction, whose own conversions count as migrations.
+    func checkVersionRead() throws {
+        guard !transaction.hasCheckedVersionRead else { return }
+        guard try migrationsAtVersionRead == transaction.migrations ?? visibleMigrations() else {
+            migrationsAtVersionRead = nil
+            throw PostgresError(
+                "40001", "another host has run a migration since this session read its version table",
+                hint: "Start the migration tool again, so that it skips what has been done.")
+        }
+        transaction.hasCheckedVersionRead = true
+    }
+}

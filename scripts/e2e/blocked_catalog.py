@@ -101,3 +101,25 @@ def test_stop_without_a_result(workspace: Workspace) -> None:
         owner.terminate()
     critical = "SELECT count(*) FROM consul_checks WHERE service_id = 'web' AND status = 'critical'"
     wait_until(lambda: observer.client().scalar(critical) == 1, 10, "the check has failed")
+
+
+def test_outdated_rows(workspace: Workspace) -> None:
+    """A moved instance, one with a new failing check, and a failure behind many drained jobs stay out."""
+    observer, owner = pair(workspace)
+    for port in range(1, 6):
+        put(owner, "service/register", Name="web", ID=f"web{port}", Port=port)
+    wait_for_ports(observer, [1, 2, 3, 4, 5], "the instances")
+    with locked(observer):
+        put(owner, "service/register", Name="web", ID="web1", Port=9)
+        put(owner, "check/register", Name="new", ServiceID="web2", TTL="1h")
+        put(owner, "service/maintenance/web3?enable=true")
+        wait_for_ports(observer, [4, 5], "the outdated instances")
+        for job in range(MANY):
+            put(owner, "service/register", Name=f"job{job}")
+            put(owner, f"service/maintenance/job{job}?enable=true")
+            put(owner, f"service/deregister/job{job}")
+        put(owner, "service/maintenance/web4?enable=true")
+        put(owner, "service/maintenance/web5?enable=true")
+        put(owner, "service/maintenance/web5?enable=false")
+        wait_for_ports(observer, [5], "the forgotten setbacks hold")
+    wait_for_ports(observer, [5, 9], "the new address")

@@ -126,6 +126,16 @@ import Testing
         #expect(budget.excess != nil)
     }
 
+    @Test("lease budget: the pauses of a migration do not add up")
+    func migrationBudget() {
+        var budget = LeaseBudget(contention: .seconds(1), turn: .seconds(60), now: .zero)
+        budget.holdsOtherHosts = true
+        for step in Int64(1)...80 { budget.waited(until: .zero + .milliseconds(500 * step), isWanted: true, hasRequest: true) }
+        #expect(budget.excess == nil)
+        budget.waited(until: .zero + .seconds(42), isWanted: true, hasRequest: false)
+        #expect(budget.excess != nil)
+    }
+
     @Test("lease budget: housekeeping waits longer, and preparing a request is not idling")
     func patientBudget() {
         var budget = LeaseBudget(contention: .seconds(1), turn: .seconds(60), now: .zero)

@@ -1,0 +1,60 @@
+"""Sessions of migration tools, whose transactions are declared to be migrations."""
+
+import concurrent.futures
+import contextlib
+import time
+from collections.abc import Callable, Iterator
+
+import postgres_clients
+import postgres_server
+import shared_schema
+from postgres_dialogues import converse
+from support import Workspace, check, check_equal
+
+MIGRATE = "BEGIN; UPDATE items SET price = price * 100; INSERT INTO django_migrations VALUES ({}); COMMIT"
+READ = "SELECT id FROM django_migrations"
+
+
+def start(workspace: Workspace) -> postgres_clients.Pair:
+    hosts = postgres_clients.Pair(workspace)
+    hosts.psql(
+        "CREATE TABLE django_migrations (id int PRIMARY KEY)", "CREATE TABLE items (id int PRIMARY KEY, price bigint)",
+        "CREATE TABLE orders (id int PRIMARY KEY, item int REFERENCES items)", "INSERT INTO items VALUES (1, 5)")
+    shared_schema.wait_for_content(hosts.agents, "the tables")
+    shared_schema.wait_for_rollout(hosts.agents[0])
+    return hosts
+
+
+@contextlib.contextmanager
+def tool(port: int) -> Iterator[Callable[[str], str]]:
+    with contextlib.closing(postgres_server.session(port)[0]) as session:
+        converse(session, "SET patina.migration = on")
+        yield lambda sql: converse(session, sql)
+
+
+def test_version_read_before_the_block(workspace: Workspace) -> None:
+    """Of two tools that have read their version tables before BEGIN, as Django does, only one migrates."""
+    hosts = start(workspace)
+    with tool(hosts.ports[0]) as first, tool(hosts.ports[1]) as second, tool(hosts.ports[1]) as careful:
+        for each in (first, second, careful):
+            check("ERROR" not in each(READ), "the read")
+        for sql in (MIGRATE.format(1), "BEGIN; ALTER TABLE items ALTER price TYPE numeric; COMMIT", "INSERT INTO items VALUES (2, 0)"):
+            check("ERROR" not in first(sql), f"the first tool's {sql}")
+        check("ERROR:40001" in second(MIGRATE.format(2)), "the second tool is refused")
+        second("ROLLBACK")
+        answer = careful(f"BEGIN; {READ}; INSERT INTO django_migrations VALUES (3); COMMIT")
+        check("ERROR" not in answer, f"a tool that reads again under the lease: {answer}")
+    shared_schema.wait_for_content(hosts.agents, "the migrations")
+    check_equal(hosts.psql("SELECT price FROM items WHERE id = 1", node=1), "500", "the price")
+
+
+def test_held_child(workspace: Workspace) -> None:
+    """An insert that a migration has held finds that its parent is gone."""
+    hosts = start(workspace)
+    with tool(hosts.ports[0]) as migration, concurrent.futures.ThreadPoolExecutor() as pool:
+        check("ERROR" not in migration("BEGIN; DELETE FROM items"), "the deletion")
+        insert = pool.submit(hosts.agents[1].client(60).transact, ["INSERT INTO orders VALUES (1, 1)"])
+        time.sleep(0.5)
+        check("ERROR" not in migration("INSERT INTO django_migrations VALUES (1); COMMIT"), "the commit")
+        check(insert.result().status != 200, "the insert has succeeded")
+    check_equal(hosts.psql("SELECT count(*) FROM orders", node=1), "0", "the orphans")

@@ -53,6 +53,8 @@ package final class LiveEvaluator: ClusterView {
     let errorAnalysis: RelayErrorAnalysis
     /// The recorder's latencies without the relay's error.
     var correctedByInterval: [Histogram]
+    /// An agent may answer a client this long before its node records the commit.
+    private static let recordingDelay = Duration.milliseconds(500)
     /// The version of each request in `evidence.commands.migrations`, by its index. Never iterated.
     private var migrationVersions: [Int: (name: ActorVersion, changesSchema: Bool)] = [:]
     private var activeFaults = 0
@@ -118,8 +120,9 @@ package final class LiveEvaluator: ClusterView {
             let (sent, answered) = (time(write.time.lowerBound).nanoseconds, time(write.time.upperBound).nanoseconds)
             agents[write.node].writing.insert(UInt64(clamping: sent)...UInt64(clamping: answered))
         }
-        for (index, migration) in evidence.commands.migrations.enumerated() {
-            heap.push(.migrationEnds(index), at: min(end, time(migration.request.time.upperBound)).nanoseconds)
+        for (index, (_, request, failure)) in evidence.commands.migrations.enumerated() {
+            let recorded = request.time.upperBound + (failure == nil ? Self.recordingDelay : .zero)
+            heap.push(.migrationEnds(index), at: min(end, time(recorded)).nanoseconds)
         }
         for (index, occurrence) in evidence.faults.occurrences.enumerated() {
             heap.push(.faultStarts(index), at: occurrence.start.nanoseconds)
@@ -235,7 +238,9 @@ package final class LiveEvaluator: ClusterView {
     /// The PostgreSQL port names no version. That of a migration is the one that changed the schema during its request, or else the last.
     private func noteMigration(_ chunk: Chunk, at node: Int, _ instant: Instant) {
         for (index, migration) in evidence.commands.migrations.enumerated() where migrationVersions[index]?.changesSchema != true {
-            guard migration.request.node == node, migration.request.time.contains(instant) else { continue }
+            let (sent, answered) = (migration.request.time.lowerBound, migration.request.time.upperBound)
+            let latest = answered + (chunk.changesSchema || migrationVersions[index] == nil ? Self.recordingDelay : .zero)
+            guard migration.request.node == node, (sent...latest).contains(instant) else { continue }
             migrationVersions[index] = (ActorVersion(chunk.id.actor, chunk.id.version), chunk.changesSchema)
         }
     }

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Prints the notes of a release, and fails unless its tag names the version of this source tree: scripts/release/notes.sh v0.6.0
+# Prints the notes of a release, and fails unless its tag names the version of this source tree: scripts/release/notes.sh v0.7.0
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 

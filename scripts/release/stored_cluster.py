@@ -75,7 +75,7 @@ def create_tokens(signer: StoredHost) -> dict[str, Any]:
 
 
 def miss_a_write(migrating: StoredHost, writer: StoredHost) -> None:
-    """Each host works while the other is stopped, so the migration does not see the write."""
+    """Each host works while the other is stopped, so the migration must be forced, and does not see the write."""
     migrating.stop()
     execute(writer, "INSERT INTO parts VALUES ('unseen', 7)")
     writer.stop()
@@ -83,7 +83,8 @@ def miss_a_write(migrating: StoredHost, writer: StoredHost) -> None:
     migrating.edit("[gossip]\n", f"[gossip]\n{override}")
     start(migrating)
     migrating.edit(override, "")
-    wait_until(lambda: Client(migrating.api_port).transact(MIGRATION).status == 200, 60, "the migration", 0.5)
+    client, body = Client(migrating.api_port), json.dumps(MIGRATION)
+    wait_until(lambda: client.request("POST", "/v1/transactions?migration=force", body).status == 200, 60, "the migration", 0.5)
     start(writer)
     wait_until(lambda: migrating.unseen() == writer.unseen() != [], 60, "both hosts report the write", 0.5)
 

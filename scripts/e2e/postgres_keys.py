@@ -139,6 +139,31 @@ def test_how_often_random_choices_are_made(workspace: Workspace) -> None:
         expect(session, "ROLLBACK")
 
 
+def test_volatile_with_queries(workspace: Workspace) -> None:
+    """A statement is refused if it would evaluate a volatile query more or less often than PostgreSQL does."""
+    session = Session(start(workspace).port)
+    ids = "WITH ids AS (SELECT gen_random_uuid() id), a AS (SELECT id FROM ids), b AS (SELECT id FROM ids)"
+    steps = "r(n, k) AS (SELECT 1, 0::float8 UNION ALL SELECT n + 1, x.k FROM r, {} x WHERE n < 5) SELECT DISTINCT k FROM r"
+    expect(
+        session,
+        "CREATE TABLE p (id uuid PRIMARY KEY); CREATE TABLE c (id uuid PRIMARY KEY)",
+        (f"{ids}, w AS (INSERT INTO p TABLE ids) INSERT INTO c TABLE ids", "0A000"),
+        (f"{ids}, w AS (INSERT INTO p TABLE ids) INSERT INTO c TABLE b", "0A000"),
+        (f"{ids}, w AS (INSERT INTO p TABLE a), z AS (INSERT INTO c TABLE b) SELECT 1", "0A000"),
+        (f"{ids}, w AS (INSERT INTO p TABLE a) TABLE b", "0A000"),
+        ("WITH RECURSIVE " + steps.format("(SELECT random() k)"), "0A000"),
+        ("WITH RECURSIVE " + steps.format("LATERAL (SELECT random() k)"), "0A000"))
+    for sql, count in [
+        (f"{ids}, w AS (DELETE FROM p) TABLE a UNION TABLE b UNION TABLE ids", 1),
+        (f"{ids}, w AS (INSERT INTO p TABLE a RETURNING id) INSERT INTO c TABLE w RETURNING id", 1),
+        ("SELECT 1 FROM p JOIN c USING (id)", 1),
+        ("WITH RECURSIVE " + steps.format("LATERAL (SELECT random() k, r.n m)"), 5),
+        ("WITH RECURSIVE v AS (SELECT random() k), " + steps.format("(TABLE v)"), 2),
+    ]:
+        answer = session.run(sql)
+        check_equal(answer.code or len(answer.rows), count, f"{sql} ({answer.message})")
+
+
 def test_copy_of_a_child_before_its_parent(workspace: Workspace) -> None:
     session = Session(start(workspace).port)
     expect(session, "CREATE TABLE staff (id int PRIMARY KEY, boss int REFERENCES staff, note text)")

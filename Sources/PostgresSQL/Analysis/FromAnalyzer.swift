@@ -54,11 +54,17 @@ struct FromAnalyzer {
     /// because its reader may need only its first rows.
     /// - Parameter preceding: The entries that a LATERAL item may use.
     private func item(_ node: ParseNode, preceding: [RangeEntry], isJoined: Bool = true) throws -> Item {
-        let volatileUses = translation.volatileUses
+        let (volatileUses, volatileCalls) = (translation.volatileUses, translation.volatileFunctions.count)
         var item = try plainItem(node, preceding: preceding)
         guard let alias = item.computedAlias, translation.volatileUses > volatileUses else { return item }
         if item.isLateral {
             level.hasVolatileLateral = true
+        } else if level.isRecursiveTerm, !item.isFunction, translation.volatileFunctions.count > volatileCalls {
+            // PostgreSQL runs it again for each iteration. SQLite recurses row by row, and has no iterations.
+            throw PostgresError.unsupported(
+                "a volatile subquery or view in FROM of a recursive term",
+                hint: "To run it for each row, make it LATERAL and use a column of the recursive query. To run it once, move it to WITH.",
+                position: node.start)
         } else if isJoined || item.isFunction {
             (item.sql, item.isFunction) = ("(\(plans.materialized("SELECT * FROM " + item.sql))) AS \(alias)", false)
         }
@@ -120,12 +126,8 @@ struct FromAnalyzer {
         }
         table.uses.append(level.depth)
         translation.tables += table.tables
-        guard table.isVolatile else { return }
-        translation.volatileUses += 1
-        table.stage = table.stage ?? translation.commonWrites?.count
-        guard table.stage == translation.commonWrites?.count else {
-            throw node.unsupported("using a volatile WITH query both in a write in WITH and after it")
-        }
+        translation.volatileQueries += table.volatileQueries
+        if !table.volatileQueries.isEmpty { translation.volatileUses += 1 }
     }
 
     private func view(_ text: String, _ relation: Relation, _ node: ParseNode) throws -> SelectPlan {

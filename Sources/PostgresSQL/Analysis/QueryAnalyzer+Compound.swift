@@ -81,11 +81,17 @@ extension QueryAnalyzer {
                 continue
             }
             let (mentions, volatileUses) = (translation.tables.count, translation.volatileUses)
+            let evaluated = translation.volatileQueries
+            translation.volatileQueries = []
             let isRecursive = clause.flag("recursive") && query.mentionsTable(name)
             let sql = isRecursive ? try recursiveTable(node, query) : plans.subquery(try define(node, as: nested.typedPlan(query)).plan)
             guard let table = level.commonTables.last else { continue }
-            (table.tables, table.isVolatile) = (translation.tables[mentions...].withoutRepeats, translation.volatileUses > volatileUses)
-            let isMaterialized = table.isVolatile || node.string("ctematerialized") == "CTEMaterializeAlways"
+            let isVolatile = translation.volatileUses > volatileUses
+            table.tables = translation.tables[mentions...].withoutRepeats
+            if isVolatile { table.volatileQueries = translation.volatileQueries.withoutRepeats + [table.sqlName] }
+            // A definition evaluates nothing until it is used.
+            translation.volatileQueries = evaluated
+            let isMaterialized = isVolatile || node.string("ctematerialized") == "CTEMaterializeAlways"
             definitions.append("\(table.sqlName) AS \(isMaterialized ? "MATERIALIZED " : "")(\(sql))")
         }
         return definitions
@@ -129,7 +135,9 @@ extension QueryAnalyzer {
         }
         let table = try define(node, as: shape)
         let stepQuery = try query.child("rarg")
-        var step = try nested.plan(stepQuery)
+        let stepAnalyzer = nested
+        stepAnalyzer.level.isRecursiveTerm = true
+        var step = try stepAnalyzer.plan(stepQuery)
         guard table.uses == [level.depth + 1], !stepQuery.has("distinctClause"), !stepQuery.has("groupClause"),
             step.order.isEmpty, step.limit == nil, step.commonTables.isEmpty, step.traits.isDisjoint(with: [.aggregate, .window])
         else { throw stepQuery.unsupported("a recursive term that is not a plain SELECT with one reference to \"\(name)\" in FROM") }

@@ -70,9 +70,8 @@ final class CommonTable {
     var tables: [String] = []
     /// False for a write without RETURNING.
     var hasRows = true
-    var isVolatile = false
-    /// How many writes in WITH preceded its first use. Each write is a statement of its own, and evaluates the query again.
-    var stage: Int?
+    /// The SQL names of the volatile WITH queries that a use of it evaluates, including its own. Empty if it is not volatile.
+    var volatileQueries: [String] = []
 
     init(name: String, sqlName: String, plan: SelectPlan) { (self.name, self.sqlName, self.plan) = (name, sqlName, plan) }
 }
@@ -87,6 +86,7 @@ final class QueryLevel {
     var windows: [ParseNode] = []
     /// Whether the query is the operand of EXISTS.
     var isExistenceTest = false
+    var isRecursiveTerm = false
     /// Whether FROM has a volatile LATERAL item so far. The later items must be inner loops, or SQLite would run it for their rows too.
     var hasVolatileLateral = false
     /// The columns of enclosing queries that this query or its subqueries use.

@@ -3,9 +3,6 @@ import PatinaPostgresTypes
 
 /// Translates the writes in a statement's WITH clause.
 protocol CommonWrites: AnyObject {
-    /// How many it has translated.
-    var count: Int { get }
-
     /// Returns the plan for the write's RETURNING rows, if it has any.
     /// - Parameter definitions: The SQL of `tables`, the earlier queries of the clause.
     func add(_ statement: ParseNode, seeing tables: [CommonTable], definitions: [String]) throws -> SelectPlan?
@@ -57,6 +54,8 @@ final class Translation {
     var advancedSequences: [UInt32]? = []
     /// The number of volatile calls, and of uses of WITH queries that have one.
     var volatileUses = 0
+    /// The SQL names of the volatile WITH queries that the present write or the main statement evaluates.
+    var volatileQueries: [String] = []
     var catalogUses: [CatalogUse] = []
     var locksRows = false
     var assumptions = Assumptions()

@@ -4,7 +4,7 @@ import PatinaPostgresTypes
 /// Translates INSERT, UPDATE and DELETE inside WITH, which SQLite lacks, into statements that run before the main one.
 ///
 /// In PostgreSQL all parts of the statement see the same snapshot. Here a part would see the changes of the earlier ones, so it may not
-/// mention a table that they changed.
+/// mention a table that they changed. It would also evaluate a WITH query again, so only one part may use a volatile one.
 final class WriteStages: CommonWrites {
     /// The limit on the RETURNING rows of all stages together.
     static let maximumBytes = 64 << 20
@@ -12,12 +12,11 @@ final class WriteStages: CommonWrites {
     private let translation: Translation
     private(set) var stages: [StatementParts] = []
     private var changed: [String] = []
+    private var evaluated = BytewiseSet()
     /// How many mentions of tables have been checked against `changed`.
     private var checkedMentions = 0
 
     init(_ translation: Translation) { self.translation = translation }
-
-    var count: Int { stages.count }
 
     static func parts(of statement: ParseNode, _ target: WriteTarget) throws -> StatementParts {
         switch statement.kind {
@@ -76,8 +75,14 @@ final class WriteStages: CommonWrites {
         return names
     }
 
-    /// Checks the tables that were mentioned since the last check.
+    /// Checks the tables and the volatile WITH queries that were mentioned since the last check.
     func checkMentions(in statement: ParseNode) throws {
+        for name in translation.volatileQueries.withoutRepeats where !evaluated.insert(name).inserted {
+            throw PostgresError.unsupported(
+                "using a volatile WITH query both in a write in WITH and after it",
+                hint: "Pass the values on with the RETURNING clause of the write.", position: statement.start)
+        }
+        translation.volatileQueries = []
         defer { checkedMentions = translation.tables.count }
         guard let name = translation.tables[checkedMentions...].first(where: changed.containsBytewise) else { return }
         throw PostgresError.unsupported(

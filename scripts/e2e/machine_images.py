@@ -304,6 +304,41 @@ def test_empty_host_waits_with_the_first_host(workspace: Workspace) -> None:
     check_equal(set(first.order(3)) & set(lost), set(), "the repeated keys")
 
 
+def test_first_host_waits_for_its_instances(workspace: Workspace) -> None:
+    """The only permanent host has lost its database. A new instance calls it before the one that has the data."""
+    first, instance = founded(workspace, "--ephemeral")
+    first.order(3)
+    await_orders([instance], 3)
+    new = joined(workspace, first, "new", "--ephemeral")
+    await_admission(first, instance)
+    instance.terminate()
+    lose_database(first)
+    for host in (first, new):
+        host.start()
+    time.sleep(3)
+    check_equal([host.client().request("GET", "/v1/ready").status for host in (first, new)], [503, 503], "the readiness")
+    instance.start()
+    for host in (first, new):
+        wait_until(lambda host=host: host.client().request("GET", "/v1/ready").status == 200, TIMEOUT, f"{host.name} is ready")
+    await_orders([first, new], 3)
+
+
+def test_first_host_gives_up_on_its_instances(workspace: Workspace) -> None:
+    """It has lost its database, and starts again with a new instance. It repeats no key of the one that returns later."""
+    first, instance = founded(workspace, "--ephemeral")
+    first.order(3)
+    await_orders([instance], 3)
+    new = joined(workspace, first, "new", "--ephemeral")
+    await_admission(first, instance)
+    instance.terminate()
+    lose_database(first)
+    first.start()
+    new.serve()
+    execute(first.pg_port, "CREATE TABLE orders (id bigserial PRIMARY KEY, who text)")
+    check_equal(set(first.order(3)) & {1, 2, 3}, set(), "the repeated keys")
+    await_orders([first, instance.serve()], 6)
+
+
 def test_all_hosts_lose_their_databases(workspace: Workspace) -> None:
     """They start again as an empty cluster."""
     hosts = first, second = founded(workspace)

@@ -51,8 +51,8 @@ package struct HostView: Hashable, Sendable {
     package var wait = Wait.nothing
     /// The host has no witness, and some permanent host may know more than the peers that it has met.
     package var awaitsWitness = false
-    /// If the host was rolled back, alone or together with the peers that it has met, another host may have the lost writes. Only identity
-    /// values take that into account, because they can do without an answer.
+    /// If the host lost its database, or was rolled back alone or together with the peers that it has met, another host may have the lost
+    /// writes. Only identity values take that into account, because they can do without an answer.
     package var mayLackOwnWrites = false
     /// The database has caught up with this cluster at some time, or is the cluster's first. Otherwise it knows nothing about the cluster.
     package var mayAnswer = true

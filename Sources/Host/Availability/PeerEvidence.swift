@@ -12,7 +12,7 @@ struct PeerEvidence {
     /// The database had synced before this start.
     let hadSynced: Bool
     /// The host has lost its database, and knows the peers that it had.
-    private let hasLostPeers: Bool
+    let hasLostPeers: Bool
     /// The permanent hosts of the previous run that this one has not been level with.
     private(set) var awaited: Set<ActorID>
     /// The most recent level peers that are witnesses.

@@ -248,9 +248,9 @@ package final class AvailabilityController: Controller {
     /// For a host that has met only peers which have never synced. A dead bootstrap address does not hold up a cluster that may be new.
     private func lacksSource(having met: Set<ActorID>, in context: any ControllerContext) -> Bool {
         let (node, known, own) = (context.node, context.knownHosts.hosts, context.node.configuration.actor)
-        guard !readiness.isFirst, knowsCluster || node.ledger.actors.contains(where: { $0 != own && !met.contains($0) }) else {
-            return false
-        }
+        // Its lost peers were all ephemeral. They may be gone for good, so they only get the time to call it.
+        if readiness.isFirst { return evidence.hasLostPeers && context.now - startedAt < ReadinessTracker.formerPeersTimeout }
+        guard knowsCluster || node.ledger.actors.contains(where: { $0 != own && !met.contains($0) }) else { return false }
         if !permanentMembers(in: context).allSatisfy(met.contains) { return true }
         let removed = context.records(of: .removal).compactMap { HostRemoval($0)?.actor }
         let ephemeral = context.knownHosts.sortedHosts.filter(\.isEphemeral).map(\.record.actor)
@@ -318,7 +318,9 @@ package final class AvailabilityController: Controller {
         var new = HostView()
         new.evidence = readiness.isPreparedWithPeers ? evidence.isWitnessed ? .witness : .peers : readiness.isStandalone ? .noPeers : .none
         (new.wait, new.awaitsWitness, new.mayAnswer) = (delay.wait, evidence.awaitsWitness && !readiness.isStandalone, readiness.hasSynced)
-        new.mayLackOwnWrites = new.evidence == .noPeers || isSole == true ? hadEphemeralPeers(in: context) : !evidence.isConfirmed
+        let isUnconfirmed = new.evidence == .noPeers || isSole == true ? hadEphemeralPeers(in: context) : !evidence.isConfirmed
+        // The peers that it has met may not know of the lost database's identity ranges.
+        new.mayLackOwnWrites = isUnconfirmed || evidence.hasLostPeers
         new.removal = context.ownRemoval
         new.isReady = readiness.isReady && new.removal == nil && context.settings.mutant != .neverReadyAgain
 

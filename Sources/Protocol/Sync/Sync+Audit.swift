@@ -11,6 +11,14 @@ extension Sync {
         perform(.advance, at: index, now: now, context: context, into: &outputs)
     }
 
+    /// Lets the members whose votes are missing take turns with the differing peers that have voted. A peer differs for as long as this
+    /// node refuses one of its versions, and would otherwise get every session.
+    mutating func voter(insteadOf peer: ActorID, among members: MemberTable) -> MemberRecord? {
+        guard !audit.needsVote(of: peer), let voter = audit.nextVoter(among: members, isAvailable) else { return nil }
+        round.hasYieldedToVoter.toggle()
+        return round.hasYieldedToVoter ? voter : nil
+    }
+
     /// The local store has answered an audit task.
     mutating func audited(_ result: AuditResult?, serial: UInt64, now: Instant, context: NodeContext, into outputs: inout [Output]) {
         guard let action = audit.storeAnswered(result, serial: serial, now: now), let id = audit.session,

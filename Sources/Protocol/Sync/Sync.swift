@@ -140,6 +140,8 @@ public struct Sync {
         var arrival: ActorID?
         /// The peers that have had a session without the usual pause.
         var hurried: [ActorID] = []
+        /// The last differing peer that had no vote to give to the audit was passed over for a member that had one.
+        var hasYieldedToVoter = false
     }
 
     init(configuration: NodeConfiguration, fingerprint: Fingerprint, random: Random) {
@@ -318,10 +320,11 @@ public struct Sync {
             let server = chooseRemoteServer(now: now, members: context.members)
         {
             // Back off after a session that requested versions and changed nothing. Otherwise a peer with a version that the store refuses
-            // would be asked for it every second.
+            // would be asked for it every second. An audit that collects votes needs its sessions even so.
             let isAdvancing = round.hasAdvanced || own.contains { $0.isFetching && $0.wasProductive }
             let isFruitless =
                 round.hasAsked && round.lastFingerprint == context.ledger.fingerprint && !isAdvancing && !incomplete.isSearching(at: now)
+                && audit.suspects.isEmpty
             (round.hasAsked, round.hasAdvanced) = (false, false)
             round.pause = isFruitless ? min(round.pause * 2, configuration.maximumInterval) : configuration.minimumInterval
             round.lastFingerprint = context.ledger.fingerprint
@@ -369,7 +372,9 @@ public struct Sync {
         if incomplete.isSearching(at: now), let next = incomplete.next(among: [fresh, ripe].map { $0.map(\.actor) }, now: now) {
             return random.element(of: next).flatMap(members.member)
         }
-        if let choice = random.element(of: fresh.isEmpty ? ripe : fresh) { return members.member(choice.actor) }
+        if let choice = random.element(of: fresh.isEmpty ? ripe : fresh) {
+            return voter(insteadOf: choice.actor, among: members) ?? members.member(choice.actor)
+        }
         if let arrival = round.arrival.take(), isAvailable(arrival), let member = members.member(arrival) { return member }
         if isVerifying, let peer = random.element(of: unverifiedPeers(among: members)) { return peer }
         if let voter = audit.nextVoter(among: members, isAvailable) { return voter }

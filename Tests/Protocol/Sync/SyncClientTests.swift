@@ -142,6 +142,25 @@ import Testing
         #expect(zip(pauses, [1_000, 2_000, 4_000, 8_000, 12_000, 12_000]).allSatisfy { $0 >= $1 && $0 <= $1 * 2 })
     }
 
+    @Test("sync: a member whose vote an audit needs takes turns with a peer that always differs, without a backoff")
+    func voterTakesTurns() throws {
+        let harness = SyncHarness(members: 3)
+        let row = AuditedRow(key: [1, 9, 1], causalLength: 1, cells: [], sentinel: nil)
+        harness.sync.audit.suspects = [Audit.Suspect(table: "t", shape: 1, row: row, votes: [(voter: Sample.actor(1), row: row)])]
+        var servers: [ActorID] = []
+        for _ in 0..<6 {
+            let id = try #require(harness.openSession(with: 1, digest: theirs))
+            servers += harness.sync.own.map(\.server.actor)
+            harness.receive(id, state([ActorState(actor: Sample.actor(9), head: 1)]), isFirst: true)
+            harness.sendRequests()
+            harness.receive(id, .end(remaining: []))
+            harness.sendRequests()
+            harness.handle(.sessionFinished(id))
+        }
+        #expect(servers == [2, 1, 2, 1, 2, 1].map { Sample.actor($0) })
+        #expect(harness.now < .zero + .seconds(12))
+    }
+
     // MARK: A session
 
     @Test("sync: an equal server ends it")

@@ -13,7 +13,8 @@ extension Simulation {
     func messageArrives(_ message: SimulatorEvent.Message) {
         let host = hosts[message.to]
         let wasReset = transport.isPaced && transport.connections[message.connection].epoch != message.epoch
-        guard host.processID == message.toProcessID, host.isUp, !wasReset, !host.drops(from: hosts[message.from]) else {
+        let isLost = wasReset || transport.hasOutlivedSender(message)
+        guard host.processID == message.toProcessID, host.isUp, !isLost, !host.drops(from: hosts[message.from]) else {
             referee.metrics.messagesLost += 1
             return
         }

@@ -19,6 +19,8 @@ package final class SimulatedTransport {
     /// The queues of the connections that are sending. Never iterated.
     var sendQueues: [Int: SendQueue] = [:]
     var lastTicket: UInt64 = 0
+    /// When each process ended, by host and process ID. Never iterated.
+    private var processEnds: [Int: [Int: Instant]] = [:]
     /// Seeds the positions at which session bytes are split.
     @exclusivity(unchecked) private(set) var cutSeed: UInt64
     /// Disables the backoff after a refused handshake, for the mutant `retry-at-once`.
@@ -58,6 +60,7 @@ package final class SimulatedTransport {
     /// Drops the sessions of a process that has ended. Its peers notice when their connections time out.
     func processEnded(at host: SimulatedHost) {
         abandonSessions(of: host)
+        processEnds[host.index, default: [:]][host.processID] = clock.now
         let silence = clock.now + host.settings.machine.idleTimeout
         for connection in host.connections {
             connections[connection].blockedSince = nil
@@ -157,6 +160,18 @@ package final class SimulatedTransport {
                 bytes: bytes))
         if host.settings.machine.isCold, Envelope.isBroadcast(bytes) { coldConnections.keep(between: host, and: hosts[to]) }
     }
+
+    /// True if only a retransmission after the end of its sender's process could deliver a message now.
+    ///
+    /// An arrival is scheduled when the message is sent, and includes all retransmissions of the handshake and of the message itself.
+    func hasOutlivedSender(_ message: borrowing SimulatorEvent.Message) -> Bool {
+        let host = hosts[message.from]
+        if host.isUp, host.processID == message.fromProcessID { return false }
+        return processEnds[message.from]?[message.fromProcessID].map { clock.now - $0 > Self.lastArrival } ?? false
+    }
+
+    /// How long after the end of a process its messages may arrive. `Departures` allows as long again for gossip about them.
+    private static let lastArrival = Duration.seconds(5)
 
     /// Sends a message, or schedules a retry.
     func attempt(_ message: consuming SimulatorEvent.Message) {

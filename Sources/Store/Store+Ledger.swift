@@ -41,6 +41,41 @@ extension Store {
         return (.merged(lastSequence: partial.lastSequence), changes)
     }
 
+    /// Whether readers may lack a row of these complete versions, because an update of that row waits for its insert.
+    package func hidesRows(of versions: VersionSets) throws(StoreError) -> Bool {
+        guard waitingUpdates > 0 else { return false }
+        try checkUsable()
+        for (actor, set) in versions {
+            guard let site = replica.sites.ordinal(of: actor) else { continue }
+            for version in set.ranges.joined() where try hidesRows(of: version, by: actor, site: site) { return true }
+        }
+        return false
+    }
+
+    private func hidesRows(of version: UInt64, by actor: ActorID, site: Int) throws(StoreError) -> Bool {
+        func firstWaiting(in table: String?) throws(StoreError) -> UInt64? {
+            let statement = try connection.statement(
+                """
+                SELECT version FROM __patina_held_rows
+                WHERE site = ?1 AND version >= ?2 AND reason = ?3 AND ?4 IN ('', table_name) ORDER BY version LIMIT 1
+                """)
+            defer { statement.reset() }
+            try statement.bind(1, site)
+            try statement.bind(2, version)
+            try statement.bind(3, text: HeldTotals.waitingReason)
+            try statement.bind(4, text: table ?? "")
+            return try statement.step() ? statement.unsigned(0) : nil
+        }
+        guard let first = try firstWaiting(in: nil) else { return false }
+        // Nothing says which version has overwritten a cell, so any later waiting update of the same writer and table may have.
+        guard first > version, let stored = try Bookkeeping.readVersion(connection, site: site, version, actor: actor),
+            let tables = try? KeyList.tables(stored.keys, in: catalog)
+        else { return true }
+        if !KeyPages.isHead(stored.keys), try VersionRows(stored, clocks: clocks, thin: nil).ties != .reduced { return false }
+        for table in tables.compactMap(catalog.table(withID:)) where try firstWaiting(in: table.wireID) != nil { return true }
+        return false
+    }
+
     /// The complete versions of an actor that would survive a crash of the process now.
     package func durableVersions(of actor: ActorID) -> IntervalSet {
         var versions = ledger[actor]?.complete ?? IntervalSet()

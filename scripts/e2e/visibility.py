@@ -1,6 +1,7 @@
 """Readers, `?after` and `?wait` depend on what a host has applied, not on what it has received."""
 
 import json
+import threading
 from typing import Any
 
 from admin_player import as_corrosion
@@ -269,3 +270,31 @@ def test_position_as_corrosion(workspace: Workspace) -> None:
     for header in ({"patina-inline-codes": "true"}, {"idempotency-key": "first"}):
         connection.request("POST", "/v1/transactions", json.dumps([upsert]), {"content-type": "application/json"} | header)
         check("position" in json.load(connection.getresponse()), f"no position with {header}")
+
+
+def test_read_after_waiting_update(workspace: Workspace) -> None:
+    """`after` waits for an update whose insert is deferred, also once a later update has overwritten it, and for no other write."""
+    schema = "CREATE TABLE s (id INTEGER PRIMARY KEY, port INTEGER, seen INTEGER); CREATE TABLE log (id INTEGER PRIMARY KEY, m, n);"
+    wide = schema.replace("seen INTEGER", "seen INTEGER, zone TEXT")
+    writer, reader = workspace.cluster(2, schema=schema)
+
+    def replicate(statement: str) -> str:
+        answer = write(writer, statement, options="wait=1&wait_timeout=25")
+        return f"{answer['actor_id']}:{answer['version']}"
+
+    def read(position: str) -> list[Any]:
+        answer = reader.client().request("POST", f"/v1/queries?after={position}&timeout=25", '"SELECT port, seen FROM s ORDER BY id"')
+        return [line["row"][1] for line in answer.lines if "row" in line]
+
+    replicate("INSERT INTO s VALUES (1, 80, 0), (2, 80, 0)")
+    others = [replicate("UPDATE s SET seen = 7 WHERE id = 2"), replicate("INSERT INTO log VALUES (1, 1, 1)")]
+    replicate("UPDATE log SET n = 2")
+    give_schema(writer, wide)
+    write(writer, "REPLACE INTO s VALUES (1, 81, 0, 'a')")
+    updates = [replicate(f"UPDATE s SET seen = {seen} WHERE id = 1") for seen in (1, 2)]
+    check_equal([read_status(reader, each) for each in updates], [503, 503], "reads after the waiting updates")
+    check_equal([read(each) for each in others], [[[80, 0], [80, 7]]] * 2, "reads after other writes")
+    rollout = threading.Timer(0.5, give_schema, [reader, wide])
+    rollout.start()
+    check_equal(read(updates[0]), [[81, 2], [80, 7]], "a read that waits until the insert is applied")
+    rollout.join()

@@ -8,6 +8,9 @@ package struct ReadPosition: Hashable, Sendable, CustomStringConvertible {
     package static let rangeLimit = 32
 
     package var versions = VersionSets()
+    /// Those of `versions` that are named singly, as a client names its own write. The reader must show all their rows. A range asks for
+    /// less, because the node that listed it may itself have updates that wait for their inserts.
+    package var writes = VersionSets()
     /// The reader must also have everything that these nodes have when it asks them.
     package var nodes: [ActorID] = []
 
@@ -40,6 +43,7 @@ package struct ReadPosition: Hashable, Sendable, CustomStringConvertible {
             }
             // Versions start at 1, so version 0 needs no wait.
             if last > 0 { versions.insert(IntervalSet(max(first, 1)...last), of: actor) }
+            if last > 0, ends.count == 1 { writes.insert(IntervalSet(last...last), of: actor) }
         }
     }
 
@@ -49,11 +53,9 @@ package struct ReadPosition: Hashable, Sendable, CustomStringConvertible {
     package var description: String {
         var entries = nodes.map { "\($0.hexadecimal):now" }
         for (actor, set) in versions {
-            for range in set.ranges {
-                let (first, last) = (range.lowerBound, range.upperBound)
-                entries.append(first == last ? "\(actor.hexadecimal):\(last)" : "\(actor.hexadecimal):\(first)-\(last)")
-            }
+            entries += set.ranges.map { "\(actor.hexadecimal):\($0.lowerBound)-\($0.upperBound)" }
         }
+        for (actor, set) in writes { entries += set.ranges.joined().map { "\(actor.hexadecimal):\($0)" } }
         return entries.isEmpty ? "\(ActorID(high: 0, low: 0).hexadecimal):0" : entries.joined(separator: ",")
     }
 }

@@ -35,7 +35,8 @@ extension NodeRuntime {
         let isHere = await promise.wait(atMost: position.nodes.isEmpty ? timeout : max(deadline - .now, .zero)) ?? false
         // Completing the promise marks the wait as abandoned.
         promise.complete(false)
-        return isHere
+        guard isHere else { return false }
+        return await writer.waitUntilShown(position.writes, timeout: max(deadline - .now, .zero))
     }
 
     private func versions(appliedBy member: ActorID, until deadline: Instant) async -> VersionSets? {

@@ -25,6 +25,7 @@ extension WriterThread {
             case .schemaWork:
                 let done = try store.upkeep()
                 hasMore = done.hasMore
+                noteWaitingUpdates(store)
                 if !done.update.isEmpty || !done.written.isEmpty { changed?(done) }
             case .task(let task): hasMore = try store.maintain(task)
             case .statistics: hasMore = try store.collectStatistics()

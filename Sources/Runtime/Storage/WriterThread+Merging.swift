@@ -20,6 +20,7 @@ extension WriterThread {
                 store.courtesy.isAwaited = nil
                 if case .failed = result, case .apply(let chunks, _) = task { recordObservers.mergeFailed(chunks, store) }
                 recordObservers.publish(store)
+                noteWaitingUpdates(store)
                 guard store.courtesy.hasGivenWay else { return completion(result) }
                 // The merge yielded to waiting local transactions, and runs again after them.
                 let job = job(task, completion)

@@ -30,6 +30,10 @@ final class WriterThread: Sendable {
         var longestMaintenanceStep = Duration.zero
         var backlog = StoreBacklog.empty
         var missingTables: [String] = []
+        /// Unlike `backlog`, it is set before the node learns of a version with a waiting update.
+        var hasWaitingUpdates = true
+        /// The reads that the `HiddenRowMonitor` has not seen yet.
+        var newReads: [HiddenRowMonitor.Read] = []
         /// `Store.derivedDataProblems`
         var derivedDataProblems: [String] = []
         /// Set while the thread waits for a client's next request instead of the event loop.
@@ -161,7 +165,7 @@ final class WriterThread: Sendable {
         var log = LogGrowth()
         var pausedUntil: Instant?
         var nextCheck = Instant.zero
-        var waiting = DeferredVersionMonitor()
+        var (waiting, hidden) = (DeferredVersionMonitor(), HiddenRowMonitor())
         store.migrations.broker = { [migrations] claim throws(StoreError) in try migrations.take(claim) }
         var (derived, schema) = (DerivedDataMonitor(), SchemaWatchSchedule())
         while true {
@@ -174,6 +178,7 @@ final class WriterThread: Sendable {
             try? store.migrations.guardDefinitions()
             schemas.publish(store)
             waiting.update(with: store, for: self)
+            hidden.update(with: store, for: self)
             derived.update(with: store, for: self)
             schema.update(schemaWatch, with: store)
             if store.failure == nil, store.needsUpkeep { plan.needsUpkeep(isAwaited: store.isSchemaShared) }

@@ -15,6 +15,14 @@ import Testing
         #expect(position.nodes == (ranges <= 32 ? [] : [Self.actor]))
     }
 
+    @Test("read position: only a version that is named singly counts as a write")
+    func writes() throws {
+        let name = Self.actor.hexadecimal
+        let position = try #require(ReadPosition("\(name):1-3,\(name):4,\(name):5,\(name):9-9"))
+        #expect(position.writes[Self.actor] == IntervalSet(4...5))
+        #expect(ReadPosition(position.description) == position)
+    }
+
     @Test(
         "read position: malformed entries are refused (text)", arguments: ["", "-", "1-", "-1", "2-1", "1-2-3", "now-1", "1,", "1:1", "x"])
     func malformed(text: String) { #expect(ReadPosition("\(Self.actor.hexadecimal):\(text)") == nil) }

@@ -86,7 +86,7 @@ extension Store {
                 try batch.waiveOverdue(requiredBy: &group, deferredMerger)
             }
             if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
-            try batch.mergeWaitingUpdates(hasEmpties: !empties.isEmpty && !group.required.isEmpty)
+            try batch.mergeWaitingUpdates(omitsCells: !group.required.isEmpty && group.omitsCells)
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit

@@ -13,11 +13,14 @@ import Testing
     private static let wide = narrow.replacing("port DEFAULT 0", with: "port DEFAULT 0, zone DEFAULT ''")
     private static let view = "SELECT addr || ':' || port FROM svc ORDER BY id"
 
-    private func stores(_ name: String, writer: String = narrow, reader: String = narrow) throws -> (writer: Store, reader: Store) {
+    private func stores(_ name: String, writer: String = narrow, reader: String = narrow, stamped: [String] = []) throws -> (
+        writer: Store, reader: Store
+    ) {
         let harness = StoreHarness("waiting-update-\(name)")
-        let agent = try harness.store(2, schema: reader, chunkBytes: 256) { $0.updatesAwaitInserts = true }
+        func configure(_ options: inout StoreOptions) { (options.updatesAwaitInserts, options.latestWriteWins) = (true, stamped) }
+        let agent = try harness.store(2, schema: reader, chunkBytes: 256, configure: configure)
         try agent.finishUpkeep()
-        return (try harness.store(1, schema: writer, chunkBytes: 256), agent)
+        return (try harness.store(1, schema: writer, chunkBytes: 256, configure: configure), agent)
     }
 
     /// Does what a sync session does.
@@ -117,6 +120,49 @@ import Testing
         let (writer, reader) = try stores("older", reader: Self.wide)
         reader.take(try writer.run("INSERT INTO svc VALUES (1, 'a', 80)").chunks)
         #expect(try reader.text(Self.view) == ["a:80"])
+    }
+
+    @Test(
+        "waiting updates: an insert under an older schema does not wait, whatever else its transaction does (statements, rows)",
+        arguments: [
+            ["UPDATE svc SET addr = 'b', port = 81"],
+            ["UPDATE svc SET port = 81"],
+            ["UPDATE svc SET port = 81", "UPDATE svc SET addr = 'b'"],
+            ["UPDATE svc SET addr = 'b', port = 81", "UPDATE svc SET addr = 'c'"],
+            ["UPDATE svc SET addr = hex(zeroblob(300)), port = 81"],
+            ["UPDATE svc SET addr = 'b', port = 81", "DELETE FROM svc WHERE id % 2 = 1"],
+            ["REPLACE INTO svc VALUES (1, 'r', 1)", "UPDATE svc SET addr = 'b', port = 81"],
+            ["UPDATE svc SET addr = 'b', port = 81", "UPDATE svc SET id = -id"],
+        ], [1, 300])
+    func updatedInsert(statements: [String], rows: Int) throws {
+        let name = "updated-\(rows)-\(hexadecimalString(statements.joined().utf8))"
+        let (writer, reader) = try stores(name, reader: Self.wide)
+        let insert =
+            "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < \(rows)) INSERT INTO svc SELECT i, 'a', 80 FROM n"
+        reader.take(try writer.transact(([insert] + statements).map { Statement($0) }).chunks)
+        #expect(try reader.text(Self.view) == writer.text(Self.view) && reader.waitingUpdates == 0)
+        try writer.expectSound()
+        try reader.expectSound()
+    }
+
+    @Test("waiting updates: where the latest write wins, an insert under an older schema does not wait, and an update does")
+    func stampedInsert() throws {
+        let (writer, reader) = try stores("stamped", reader: Self.wide, stamped: ["svc"])
+        let first = try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("INSERT INTO svc VALUES (2, 'b', 80)").chunks)
+        reader.take(try writer.run("UPDATE svc SET addr = 'c' WHERE id = 1").chunks)
+        #expect(try reader.text(Self.view) == ["b:80"] && reader.waitingUpdates == 1)
+        reader.take(first.chunks)
+        #expect(try reader.text(Self.view) == ["c:80", "b:80"] && reader.waitingUpdates == 0)
+    }
+
+    @Test("waiting updates: they create the row with the rest of the transaction whose insert they have overwritten")
+    func overwrittenPart() throws {
+        let (writer, reader) = try stores("overwritten-part", reader: Self.wide)
+        try writer.run("INSERT INTO svc VALUES (1, 'a', 80), (2, 'a', 80)")
+        reader.take(try writer.run("UPDATE svc SET addr = 'b', port = 81 WHERE id = 1").chunks)
+        try sync(reader, from: writer)
+        #expect(try reader.text(Self.view) == ["b:81", "a:80"] && reader.waitingUpdates == 0)
     }
 
     @Test(

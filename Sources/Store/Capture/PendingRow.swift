@@ -44,6 +44,8 @@ struct PendingRow {
     var cells: [Cell] = []
 
     var exists: Bool { causalLength & 1 == 1 }
+    /// The transaction has written the row's first `cells`, and nothing else shows that it has created the row.
+    var isNewWithoutSentinel: Bool { origin == .none && sentinel == nil && !cells.isEmpty }
 }
 
 /// The net effect of a local transaction: one `PendingRow` for each primary key that it touched, and its version numbers.

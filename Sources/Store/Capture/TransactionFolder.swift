@@ -19,6 +19,9 @@ struct TransactionFolder {
     private var reachedLimit = false
     /// False if no table has `Table.marksInsertions`.
     private let marksInsertions: Bool
+    /// An insert gets a sentinel if its column versions make it look like an update, for which peers would wait (`WaitingUpdates`).
+    private let marksUnclearInserts: Bool
+    private var hasUpdatedInserts = false
     /// Prefetched clocks for the next events.
     private var ahead = ClockPrefetcher()
 
@@ -27,10 +30,11 @@ struct TransactionFolder {
     ///   - sequence: the first sequence number that earlier parts have not used.
     init(
         _ buffer: CaptureBuffer, _ part: Range<Int>? = nil, from sequence: UInt64 = 0, tables: [Table], clocks: ClockTables, site: Int,
-        version: UInt64, marksInsertions: Bool
+        version: UInt64, marksInsertions: Bool, marksUnclearInserts: Bool
     ) {
         self.buffer = buffer
         self.marksInsertions = marksInsertions
+        self.marksUnclearInserts = marksUnclearInserts
         events = part ?? buffer.events.indices
         self.tables = tables
         self.clocks = clocks
@@ -56,8 +60,20 @@ struct TransactionFolder {
             }
         }
         if reachedLimit { try checkLimit() }
+        if hasUpdatedInserts { markOverwrittenInserts() }
         if let stamp { raiseColumnVersions(to: stamp) }
         return result
+    }
+
+    /// Gives a sentinel to the new rows whose cells have all been updated. It directly precedes the cells, so it splits no row into pieces.
+    /// That sequence number is free: `update` has skipped it, or given it to a cell of this row that was overwritten.
+    @inline(never)
+    private mutating func markOverwrittenInserts() {
+        for row in result.rows.indices where result.rows[row].isNewWithoutSentinel {
+            let cells = result.rows[row].cells
+            guard cells.allSatisfy({ $0.clock.columnVersion > 1 }), let first = cells.lazy.map(\.clock.sequence).min() else { continue }
+            result.rows[row].sentinel = SentinelClock(site: result.site, version: result.version, sequence: first - 1)
+        }
     }
 
     /// A column version that is already greater stays, so a write beats those that its node has seen, whatever the clocks say.
@@ -116,8 +132,11 @@ struct TransactionFolder {
     // MARK: Events
 
     private mutating func insert(_ row: Int, rowid: Int64, values: Range<Int>) {
-        createRow(row, rowid: rowid, alwaysWithSentinel: marksInsertions && tables[result.rows[row].table].marksInsertions)
-        let count = tables[result.rows[row].table].columns.count
+        let table = tables[result.rows[row].table]
+        // A built-in table has the same columns everywhere, so its inserts never lack one.
+        let isUnclear = marksUnclearInserts && table.isStamped && !BuiltInTableNames.all.contains(table.name)
+        createRow(row, rowid: rowid, alwaysWithSentinel: isUnclear || marksInsertions && table.marksInsertions)
+        let count = table.columns.count
         let sequence = result.nextSequence
         result.nextSequence += UInt64(count)
         result.rows[row].freshSequence = sequence
@@ -142,6 +161,10 @@ struct TransactionFolder {
 
     private mutating func update(_ row: Int, payload: Range<Int>) throws(StoreError) {
         materialize(row)
+        if marksUnclearInserts, result.rows[row].isNewWithoutSentinel, !payload.isEmpty {
+            _ = takeSequence()
+            hasUpdatedInserts = true
+        }
         var position = payload.lowerBound
         while position < payload.upperBound {
             let column = Int(buffer.readVarint(&position))

@@ -51,7 +51,8 @@ final class LocalVersionWriter {
         let clocks = replica.clocks
         var folder = TransactionFolder(
             context.buffer, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
-            marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared)
+            marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared,
+            marksUnclearInserts: replica.options.updatesAwaitInserts)
         let folded = try folder.fold(stamp: stamp)
         try date(&outcome, after: folded.replacedVersions)
         if chaos.point(.foldedEarly) { try clocks.flushOverlay() } else { try flushOverlayIfNeeded(rows: folded.rows.count) }
@@ -129,7 +130,8 @@ final class LocalVersionWriter {
         for part in buffer.parts(of: KeyPages.pageRows) {
             var folder = TransactionFolder(
                 buffer, part, from: sequence, tables: replica.catalog.tables, clocks: clocks, site: replica.ownSite, version: next,
-                marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared)
+                marksInsertions: replica.options.forgetsDeletions || replica.catalog.isShared,
+                marksUnclearInserts: replica.options.updatesAwaitInserts)
             let folded = try folder.fold(stamp: stamp)
             try date(&outcome, after: folded.replacedVersions)
             sequence = folded.nextSequence

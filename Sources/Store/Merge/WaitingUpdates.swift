@@ -13,10 +13,6 @@ final class WaitingUpdates {
     /// The number of waiting changes that may be examined for each review.
     private static let reviewedChanges = 512
     private static let tooLargeLimit = 64
-    /// How far back a missing version of the writer suggests an update. A longer gap is usually one of skipped numbers.
-    private static let recentVersions: UInt64 = 256
-    /// Column versions from here on are the stamps of `latest_write_wins`.
-    private static let leastStamp: UInt64 = 1 << 40
 
     /// What the arrival of a change says about its row's insert.
     enum Source {
@@ -55,8 +51,8 @@ final class WaitingUpdates {
         case .retry(let nothingIsMissing):
             let waited = calmReviews - (try loadedTimes()[hash] ?? 0)
             return pendingWrite != nil || pending.isIncomplete || !nothingIsMissing && waited < Self.patience
-        case .alone where !resemblesInsert(row, in: table, of: version): break
-        case .group where pending.isIncomplete && !resemblesInsert(row, in: table, of: version): break
+        case .alone where !resemblesInsert(row): break
+        case .group where pending.isIncomplete && !resemblesInsert(row): break
         case .alone, .group: guard let pendingWrite, pendingWrite < written else { return false }
         }
         // Finding that out again would take as long as the first time.
@@ -82,20 +78,9 @@ final class WaitingUpdates {
         .tooLarge(message: "table \(table.name): too many updates would wait for their rows' inserts")
     }
 
-    /// An insert under an older schema lacks columns too, and should not be delayed. A wrong "yes" matters only if the change overtakes
-    /// an insert that the store has not seen, and a wrong "no" delays the row until nothing is missing.
-    private func resemblesInsert(_ row: RowChange, in table: Table, of version: ActorVersion) -> Bool {
-        guard row.causalLength == 1 else { return false }
-        guard row.cells.allSatisfy({ $0.columnVersion >= Self.leastStamp }) else { return row.cells.contains { $0.columnVersion == 1 } }
-        // Stamps say nothing, so the writer's last versions must be here, and the columns must look like an earlier schema's.
-        let (entry, oldest) = (
-            replica.ledger[version.actor] ?? LedgerEntry(), max(version.version, Self.recentVersions) - Self.recentVersions
-        )
-        for gap in entry.incomplete(in: oldest...(version.version - 1)).ranges where oldest == 0 || gap.lowerBound > oldest {
-            guard gap.allSatisfy({ $0 == 0 || entry.partials[$0]?.missing.isEmpty == true }) else { return false }
-        }
-        return row.cells.count * 2 >= table.columns.count || row.cells.allSatisfy { $0.column < row.cells.count }
-    }
+    /// An insert under an older schema lacks columns too, and must not wait. Without a sentinel, it has a cell that was never updated. So
+    /// has the first update of a column that was added later, which matters only if it overtakes an insert that the store has not seen.
+    private func resemblesInsert(_ row: RowChange) -> Bool { row.causalLength == 1 && row.cells.contains { $0.columnVersion == 1 } }
 
     /// Call when a merge writes a row, while any change waits.
     func rowArrived(_ key: [UInt8], in table: Table) throws(StoreError) {
@@ -137,12 +122,12 @@ extension ApplyBatch {
 
     /// Merges the waiting changes of the rows that the open transaction has created or deleted.
     ///
-    /// - Parameter hasEmpties: the batch has found versions to be empty, and one of them may be an insert that changes wait for.
-    func mergeWaitingUpdates(hasEmpties: Bool = false) throws(StoreError) {
+    /// - Parameter omitsCells: the batch is a catch-up without some overwritten cells, which may be all that an awaited insert wrote.
+    func mergeWaitingUpdates(omitsCells: Bool = false) throws(StoreError) {
         guard replica.catalog.held.waiting > 0, let updates = backlog.waitingUpdates else { return }
         let rows = HeldRows(clocks: replica.clocks)
         var batch = ApplyBatch(backlog, usesSavepoints: true)
-        if hasEmpties, replica.catalog.held.waiting <= Self.retriedWithCatchUp,
+        if omitsCells, replica.catalog.held.waiting <= Self.retriedWithCatchUp,
             replica.ledger.scattered.allSatisfy({ replica.ledger[$0].map { $0.gaps.isEmpty && $0.unfinished.isEmpty } ?? true })
         {
             for kept in try rows.readWaiting() { try batch.retry(kept, nothingIsMissing: true) }

@@ -30,7 +30,8 @@ public struct StoreOptions: Sendable {
     /// If true, the engine calls `Store.noteProgress`, and tombstones are kept until it reports that the node has caught up. Otherwise the
     /// store can only infer that from its gaps.
     package var awaitsCatchUp = false
-    /// If true, an update of an absent row waits for the row's insert. The engine must then call `Store.reviewWaitingUpdates`.
+    /// If true, an update of an absent row waits for the row's insert, and local inserts that look like updates get a sentinel. The
+    /// engine must then call `Store.reviewWaitingUpdates`.
     package var updatesAwaitInserts = false
     /// If true, opening keeps the rows of `__patina_members` and maintains the `SyncMark`. The engine must then update those rows.
     package var remembersCluster = false

@@ -77,9 +77,9 @@ struct CapturedLoad {
         }
         if streams.isEmpty { guesses.append("The cluster wrote nothing during the window, so there is no [[workload]].") }
         let latest = observation.latestWriteWins.filter { name in
-            streams.contains { shapes[$0.table] != nil && $0.table.lowercased() == name.lowercased() }
+            BuiltInTableNames.all.contains(name) && streams.contains { shapes[$0.table] != nil && $0.table == name }
         }
-        if !latest.isEmpty { guesses.append("Inserts count as updates where the latest write wins: \(Figure.list(latest)).") }
+        if !latest.isEmpty { guesses.append("Inserts count as updates in \(Figure.list(latest)).") }
     }
 
     private mutating func findStreams(_ observation: ClusterObservation) {

@@ -195,9 +195,7 @@ enum SwarmSummary {
                 percent(check.millisecondsInForce, of: check.milliseconds),
             ])
         }
-        var faults = TextTable(columns: [("accepted known fault", .left), ("seeds", .right), ("first seed", .right)])
-        for fault in scrutiny.knownFaults { faults.add([fault.name, "\(fault.seeds)", "\(fault.firstSeed)"]) }
-        return (scrutiny.checks.isEmpty ? [] : checks.lines() + [""]) + (scrutiny.knownFaults.isEmpty ? [] : faults.lines() + [""])
+        return scrutiny.checks.isEmpty ? [] : checks.lines() + [""]
     }
 
     private static func lines(_ report: SwarmReport) -> [String] {

@@ -1,4 +1,4 @@
-// Goal: the checks of answers stay in force while a host is in trouble, and an exemption or a known fault covers only what it names.
+// Goal: the checks of answers stay in force while a host is in trouble, and an exemption covers only what it names.
 
 import PatinaProtocol
 import Testing
@@ -52,25 +52,5 @@ import Testing
         let faults = #"{ kind = "restart", select = "node:1", at = "3s" }"#
         let report = try run(faults, "run.duration=60s", "node.mutant=never-ready-again", "node.checks.accept_known_faults=true")
         #expect(failed(report) == [HostCheck.errors.rawValue])
-    }
-
-    @Test(
-        "known faults: each scenario names its fault, and passes if that is accepted",
-        arguments: KnownFault.allCases.filter { NegativeScenarios.names.contains($0.rawValue) })
-    func known(fault: KnownFault) throws {
-        func report(_ overrides: String...) throws -> SimulationReport {
-            let scenario = try Scenario.load(path: ScenarioLibrary.root + "negative/\(fault.rawValue).toml", overrides: overrides)
-            return Simulation(scenario: scenario, seed: scenario.seeds.first).run()
-        }
-        #expect(try report().checks.contains { !$0.valid && $0.detail.hasSuffix("(known fault \(fault.rawValue))") })
-        let accepted = try report("node.checks.accept_known_faults=true")
-        #expect(accepted.valid && accepted.knownFaults == [fault], "\(accepted.failures)")
-    }
-
-    @Test("known faults: the manual lists exactly those of the code")
-    func listed() throws {
-        let text = try FileAccess.read(ScenarioLibrary.root + "../Sources/Sim/testing-patina.md")
-        let section = text.split(separator: "\n").drop { $0 != "### Known faults" }.dropFirst().prefix { !$0.hasPrefix("#") }
-        #expect(section.filter { $0.hasPrefix("| `") }.map { String($0.split(separator: "`")[1]) } == KnownFault.allCases.map(\.rawValue))
     }
 }

@@ -111,7 +111,7 @@ extension Simulation {
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers,
             chaos: scenario.chaos.points.map { SimulationReport.Strikes(point: $0.name, count: metrics.strikes(of: $0)) })
         (report.faults, report.writes) = (referee.faultOutcomes, referee.workloads.writes)
-        (report.knownFaults, report.coverage) = (agents?.findings.knownFaults ?? [], agents?.findings.coverage ?? [])
+        report.coverage = agents?.findings.coverage ?? []
         report.durability = scenario.durability
         names.rename(in: &report)
         return report

@@ -33,8 +33,7 @@ public struct SimulationReport: Hashable, Sendable {
     public var faults: [FaultOutcome] = []
     /// The workloads' writes that were acknowledged, and those that were not.
     package var writes = WriteCounts()
-    /// The known faults that occurred and were accepted. Only a swarm's report has these two.
-    package var knownFaults: [KnownFault] = []
+    /// How much each check had to judge. Only a swarm reports it.
     package var coverage: [CheckCoverage] = []
 
     package init(

@@ -2,7 +2,7 @@ import PatinaJSON
 import PatinaProtocol
 import PatinaSimMeasures
 
-/// What the checks of a swarm with an agent's defaults did not hold against it: the time that exemptions took, and the known faults.
+/// For how much of a swarm with an agent's defaults each check was in force, and not suspended by an exemption.
 package struct SwarmScrutiny: Hashable, Sendable {
     package struct Check: Hashable, Sendable {
         package var name: String
@@ -14,15 +14,8 @@ package struct SwarmScrutiny: Hashable, Sendable {
         package var millisecondsInForce: UInt64
     }
 
-    package struct Fault: Hashable, Sendable {
-        package var name: String
-        package var seeds: UInt64
-        package var firstSeed: UInt64
-    }
-
-    /// Both are sorted by name.
+    /// Sorted by name.
     package private(set) var checks: [Check] = []
-    package private(set) var knownFaults: [Fault] = []
 
     init() {}
 
@@ -33,7 +26,6 @@ package struct SwarmScrutiny: Hashable, Sendable {
                 name: each.check, seeds: 1, milliseconds: time, seedsInForce: each.judged > 0 ? 1 : 0,
                 millisecondsInForce: each.occasions.dividingFullWidth(time.multipliedFullWidth(by: each.judged)).quotient)
         }.sorted { $0.name < $1.name }
-        knownFaults = report.knownFaults.map { Fault(name: $0.rawValue, seeds: 1, firstSeed: report.seed) }.sorted { $0.name < $1.name }
     }
 
     mutating func add(_ other: SwarmScrutiny) {
@@ -47,27 +39,17 @@ package struct SwarmScrutiny: Hashable, Sendable {
             checks[place].seedsInForce += check.seedsInForce
             checks[place].millisecondsInForce += check.millisecondsInForce
         }
-        for fault in other.knownFaults {
-            guard let place = knownFaults.firstIndex(where: { $0.name == fault.name }) else {
-                knownFaults.insert(fault, at: knownFaults.count { $0.name < fault.name })
-                continue
-            }
-            knownFaults[place].seeds += fault.seeds
-            knownFaults[place].firstSeed = min(knownFaults[place].firstSeed, fault.firstSeed)
-        }
     }
 
     /// The members of a JSON object, each of which fits on one line. There are none for a scenario without an agent's defaults.
     var fields: [(name: String, value: String)] {
-        guard !checks.isEmpty || !knownFaults.isEmpty else { return [] }
+        guard !checks.isEmpty else { return [] }
         let checks = checks.map { check in
             "{\"check\": \(IndentedJSONWriter.quote(check.name)), \"seeds\": \(check.seeds), \"sim_ms\": \(check.milliseconds), "
                 + "\"seeds_in_force\": \(check.seedsInForce), \"sim_ms_in_force\": \(check.millisecondsInForce)}"
         }
-        let faults = knownFaults.map {
-            "{\"name\": \(IndentedJSONWriter.quote($0.name)), \"seeds\": \($0.seeds), \"seed\": \($0.firstSeed)}"
-        }
-        return [("in_force", "[\(checks.joined(separator: ", "))]"), ("known_faults", "[\(faults.joined(separator: ", "))]")]
+        // Existing readers expect `known_faults`.
+        return [("in_force", "[\(checks.joined(separator: ", "))]"), ("known_faults", "[]")]
     }
 
     /// Reads the object that has `fields`.
@@ -78,12 +60,6 @@ package struct SwarmScrutiny: Hashable, Sendable {
                     name: try each.required("check").string(), seeds: try each.required("seeds").whole(),
                     milliseconds: try each.required("sim_ms").whole(), seedsInForce: try each.required("seeds_in_force").whole(),
                     millisecondsInForce: try each.required("sim_ms_in_force").whole()))
-        }
-        for each in try object["known_faults"]?.elements() ?? [] {
-            knownFaults.append(
-                Fault(
-                    name: try each.required("name").string(), seeds: try each.required("seeds").whole(),
-                    firstSeed: try each.required("seed").whole()))
         }
     }
 }

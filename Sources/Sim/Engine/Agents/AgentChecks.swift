@@ -40,7 +40,7 @@ final class AgentChecks {
         guard scenario.node.machine.isAgent else { return nil }
         (self.oracle, self.referee) = (oracle, referee)
         history = FaultHistory(hosts: hosts, transport: transport, expiry: referee.faults.absences(beyond: .tombstones).map(\.end).min())
-        findings = AgentFindings(history, acceptsKnownFaults: scenario.node.acceptsKnownFaults, clock: clock, referee: referee)
+        findings = AgentFindings(history, clock: clock, referee: referee)
         (self.hosts, mayDiffer) = (hosts, scenario.hasAbsence(beyond: .tombstones))
         availability = AvailabilityChecker(findings, hosts: hosts)
         (identities, keys) = (IdentityChecker(findings), KeyChecker(findings, hosts: hosts, mayDiffer: mayDiffer))

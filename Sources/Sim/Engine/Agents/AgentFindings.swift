@@ -29,29 +29,18 @@ final class AgentFindings {
     private let referee: Referee
     /// The first violation of each check.
     private var violations: [HostCheck: String] = [:]
-    /// The first occurrence of each known fault; nil if they fail the run.
-    private var accepted: [KnownFault: String]?
     /// When each host last reported each. Never iterated.
     private var reports: [Report: [Int: Instant]] = [:]
     private let hostCount: Int
     /// Losses that a documented limit allows, if a status reports them.
     private var losses: [(check: HostCheck, report: Report, hosts: [Int]?, since: Instant, detail: String)] = []
 
-    init(_ history: FaultHistory, acceptsKnownFaults: Bool, clock: VirtualClock, referee: Referee) {
+    init(_ history: FaultHistory, clock: VirtualClock, referee: Referee) {
         (self.history, hostCount, self.clock, self.referee) = (history, history.hosts.count, clock, referee)
-        accepted = acceptsKnownFaults ? [:] : nil
     }
 
-    var knownFaults: [KnownFault] { KnownFault.allCases.filter { accepted?[$0] != nil } }
-
-    func violated(_ check: HostCheck, _ detail: String, known fault: KnownFault? = nil) {
-        if let fault, accepted != nil {
-            if accepted?[fault] == nil { accepted?[fault] = "accepted in `\(check.rawValue)`: at \(clock.now) \(detail)" }
-            return
-        }
-        if violations[check] == nil {
-            violations[check] = "at \(clock.now) \(detail)" + (fault.map { " (known fault \($0.rawValue))" } ?? "")
-        }
+    func violated(_ check: HostCheck, _ detail: String) {
+        if violations[check] == nil { violations[check] = "at \(clock.now) \(detail)" }
         referee.checks.violatedElsewhere(at: clock.now)
     }
 
@@ -98,12 +87,8 @@ final class AgentFindings {
             }
         }
         referee.metrics.hosts = outcome
-        let notes = knownFaults.map {
-            SimulationReport.CheckResult(name: "known fault \($0.rawValue)", valid: true, detail: accepted?[$0] ?? "")
+        return HostCheck.allCases.compactMap { check in
+            violations[check].map { SimulationReport.CheckResult(name: check.rawValue, valid: false, detail: $0) }
         }
-        return notes
-            + HostCheck.allCases.compactMap { check in
-                violations[check].map { SimulationReport.CheckResult(name: check.rawValue, valid: false, detail: $0) }
-            }
     }
 }

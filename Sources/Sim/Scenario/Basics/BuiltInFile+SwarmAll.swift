@@ -17,7 +17,6 @@ extension BuiltInFile {
 
         [node]
         defaults = "agent"
-        checks.accept_known_faults = true
 
         [[workload]]
         kind = "upsert"

@@ -20,7 +20,7 @@ public struct NodeSettings: Hashable, Sendable {
     package var recoveryTime = Duration.zero
     /// The checks of rows leave out those that a fault may destroy or damage within the documented limits.
     package var acceptsLimits = false
-    /// A `KnownFault` is reported, and does not fail the run.
+    /// Has no effect. Older scenario files set it.
     package var acceptsKnownFaults = false
     /// The lifetime of the hosts' certificates; nil if the cluster has no CA.
     package var certificateSeconds: Int?

@@ -7,13 +7,15 @@ import Testing
 @testable import PatinaSim
 
 @Suite struct RunMetricsTests {
+    private let actor = ActorID(high: 1, low: 1)
+
     private func at(_ milliseconds: Int) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test("metrics: a node that was not up when something was written catches up, and has no latency")
     func propagation() {
         var metrics = RunMetrics(nodes: 4)
         // Node 3 is down.
-        metrics.acknowledged(version: 1, by: 0, at: at(1_000), others: 2)
+        metrics.acknowledged(ActorVersion(actor, 1), by: 0, at: at(1_000), others: 2)
         #expect(metrics.applied(version: 1, of: 0, on: 1, at: at(1_010), upSince: .zero, quietSince: .zero) == .milliseconds(10))
         #expect(metrics.coverage.count == 0)
         #expect(metrics.applied(version: 1, of: 0, on: 2, at: at(1_020), upSince: .zero, quietSince: .zero) == .milliseconds(20))
@@ -27,7 +29,7 @@ import Testing
         var metrics = RunMetrics(nodes: 3)
         for node in [0, 1, 2, 2] { metrics.caughtUp(node) }
         metrics.crashed(2, at: at(500))
-        for writer in [0, 2] { metrics.acknowledged(version: 1, by: writer, at: at(1_000), others: 2) }
+        for writer in [0, 2] { metrics.acknowledged(ActorVersion(actor, 1), by: writer, at: at(1_000), others: 2) }
         metrics.caughtUp(2)
         for (writer, node, time) in [(0, 1, 1_010), (0, 2, 1_300), (2, 0, 1_400), (2, 1, 1_400)] {
             _ = metrics.applied(version: 1, of: writer, on: node, at: at(time), upSince: .zero, quietSince: nil)
@@ -71,7 +73,7 @@ import Testing
     func confirmation() {
         var metrics = RunMetrics(nodes: 4)
         for version in 1...2 as ClosedRange<UInt64> {
-            metrics.acknowledged(version: version, by: 0, at: at(1_000), others: 3)
+            metrics.acknowledged(ActorVersion(actor, version), by: 0, at: at(1_000), others: 3)
             metrics.wants(3, of: version, by: 0)
         }
         metrics.confirmed(version: 1, by: 0, holders: 2, at: at(11_000))

@@ -267,11 +267,55 @@ def test_checks_that_were_not_evaluated(workspace: Workspace) -> None:
     latency = {"metric": "propagation.p99_ms", "at_most": 100}
     check_verdicts(workspace, "sim run", {
         "a deadline after the end": ("none", in_sqlite(users(cut)) | {"check": [late, other]}),
-        "writes that never arrive": ("none", in_sqlite(users(cut | {"for": "forever"})) | {"check": [latency, other]}),
+        "nothing to measure": ("none", in_sqlite(users()) | {"check": [latency | {"where": "target in node:2"}, other]}),
         "no stall": ("passed", in_sqlite(users()) | {"check": [{"metric": "sync.stalled_ms", "at_most": 100}]}),
     })
     only_simulated = in_sqlite(users()) | {"run": {"duration": "5s"}, "check": [{"always": "matches-oracle"}]}
     check_verdicts(workspace, "live run", {"no check that agents support": ("none", only_simulated)})
+
+
+def test_writes_that_never_arrive(workspace: Workspace) -> None:
+    """They count against an upper bound for as long as a running node has waited for them."""
+    cut = {"kind": "partition", "sides": [["node:2"], ["rest"]], "at": "3s", "for": "forever"}
+    crash = {"kind": "permanent-crash", "select": "node:2", "at": "3s"}
+
+    def bounded(metric: str, *faults: Document, **more: object) -> Document:
+        scenario = in_sqlite(users(*faults)) | {"check": [{"metric": metric, "at_most": 500} | more]}
+        return scenario | {"run": {"duration": "12s", "warmup": "1s"}}
+
+    check_verdicts(workspace, "sim run", {
+        "the maximum": ("failed", bounded("propagation.max_ms", cut)),
+        "the tail": ("failed", bounded("propagation.p99_ms", cut)),
+        "the last node": ("failed", bounded("coverage.p99_ms", cut)),
+        "the median": ("passed", bounded("propagation.p50_ms", cut)),
+        "no sample at all": ("failed", bounded("propagation.p50_ms", cut | {"sides": [["node:1"], ["rest"]], "at": "500ms"})),
+        "the node that is cut off": ("failed", bounded("propagation.max_ms", cut, where="observer in node:2")),
+        "another node": ("passed", bounded("propagation.max_ms", cut, where="observer in node:0")),
+        "writes before the fault": ("passed", bounded("propagation.undisturbed.max_ms", cut)),
+        "a node that is down": ("passed", bounded("propagation.max_ms", crash)),
+        "a node that waits and then stops": ("failed", bounded("propagation.max_ms", cut, crash | {"at": "6s"})),
+        "a writer that stops": ("passed", bounded("propagation.max_ms", cut | {"sides": [["node:1"], ["rest"]], "at": "3s"},
+                                                  crash | {"select": "node:1", "at": "3400ms"})),
+    })
+
+
+def test_writes_after_a_migration(workspace: Workspace) -> None:
+    """An application that cannot write after its migration does not pass, unless a new release takes over."""
+    old = {"kind": "sql", "rate": "10/s", "sql": "INSERT INTO users (id, email) VALUES ({id}, 'a')"}
+    new = {"kind": "sql", "rate": "10/s", "from": "5s", "sql": "INSERT INTO users (id) VALUES ({id})"}
+    drop = "ALTER TABLE users DROP email"
+    required = "ALTER TABLE users ADD x int NOT NULL DEFAULT 1; ALTER TABLE users ALTER x DROP DEFAULT"
+
+    def migrated(sql: str, *workloads: Document) -> Document:
+        run_times = {"duration": "12s", "warmup": "1s", "drain": "4s"}
+        return users(ddl("node:0", "3s", sql) | {"id": "change"}) | {"run": run_times, "workload": list(workloads)}
+
+    check_verdicts(workspace, "sim run", {
+        "a dropped column": ("none", migrated(drop, old)),
+        "a required column": ("none", migrated(required, old)),
+        "a new release": ("passed", migrated(drop, old, new)),
+        "a release that stops first": ("passed", migrated(drop, old | {"to": "change.start"})),
+    })
 
 
 def test_verdicts_of_several_seeds(workspace: Workspace) -> None:

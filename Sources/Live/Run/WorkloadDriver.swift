@@ -24,13 +24,6 @@ final class WorkloadDriver: Sendable {
         case refused
         /// The connection broke before the response, so it may or may not be committed.
         case unknown
-
-        var isSuccess: Bool {
-            switch self {
-            case .acknowledged, .committed: true
-            case .refused, .unknown: false
-            }
-        }
     }
 
     struct Entry: Sendable {

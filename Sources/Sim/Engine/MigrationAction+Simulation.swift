@@ -10,7 +10,7 @@ extension MigrationAction: SimulatedFault {
                 simulation.agents?.recovery.sent(.ddl, to: host)
                 if !host.isUp || host.pausedBy > 0 {
                     let failure = SQLFailure(.temporary, "node:\(host.index) was not running")
-                    simulation.referee.migrations.record(.refused(failure, nil), of: firing, at: host.index)
+                    simulation.referee.migrations.record(.refused(failure, nil), of: firing, at: host.index, now: simulation.now)
                 }
             }
             guard let process = host.process, let store = process.store, host.pausedBy == 0, process.acceptsCommands,
@@ -90,7 +90,7 @@ private struct MigratingClient {
         if isScripted {
             simulation.agents?.recovery.accepted(.ddl, by: host)
             let version = outcome.chunks.first.map { ActorVersion($0.id.actor, $0.id.version) }
-            simulation.referee.migrations.record(.committed(version), of: firing, at: host.index)
+            simulation.referee.migrations.record(.committed(version), of: firing, at: host.index, now: simulation.now)
         }
         simulation.chargeSyncs(to: host)
         if let row = step.marked, let version = outcome.version { simulation.sharedSchema?.acknowledged(row, version: version, by: host) }
@@ -109,7 +109,7 @@ private struct MigratingClient {
         if let drawn, error.isOfStorage { simulation.agents?.serial.mayHaveCommitted(drawn) }
         if isScripted {
             let failure = SQLFailure(error, limit: .standard, opening: "node:\(host.index) refused it: ")
-            simulation.referee.migrations.record(.refused(failure, store.ledger), of: firing, at: host.index)
+            simulation.referee.migrations.record(.refused(failure, store.ledger), of: firing, at: host.index, now: simulation.now)
         }
         // A statement of the scenario that cannot be parsed would fail at every node.
         if error.isRefusedMigration || isScripted && simulation.scenario.origin != nil && !error.isOfStorage, error.detail?.kind != .syntax

@@ -131,7 +131,7 @@ extension Simulation {
             if let reuse { referee.occurred(.versionReused, at: host, in: self, ": \(reuse)") }
         }
         referee.acknowledged.record(host: host.writer, actor: host.identity, version: version, rows: rows)
-        referee.committed(version: version, by: host.index, at: clock.now)
+        referee.committed(ActorVersion(host.identity, version), by: host.index, at: clock.now)
         referee.metrics.lightBound.record(transport.network.latencyToFarthest(from: host.index))
         subscribers.awaitEvents(version, writtenBy: hostOf[host.identity], at: host)
         if let mutant {

@@ -68,14 +68,29 @@ package struct RunMetrics {
     package var witnesses = CrashDetection()
     package private(set) var confirmation = Histogram()
 
-    /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Never iterated.
+    /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Iterated only in sorted order.
     private var acknowledgements: [[UInt64: Acknowledged]]
     private var crashedAt: [Instant?]
     /// For each node that is ready, `versionsAcknowledged` when it became so. Unlike a time, this orders simultaneous events.
     private var readyFrom: [UInt64?]
     private var readyNodes = 0
 
+    /// A write that a node still lacked when its process or the run ended.
+    package struct Undelivered {
+        package let name: ActorVersion
+        package let origin: Int
+        package let node: Int
+        package let start: Instant
+        package var end: Instant
+        fileprivate let quietSince: Instant?
+        fileprivate let readyFrom: UInt64?
+    }
+
+    /// A write that has not reached every node that was up at its time.
+    package typealias OpenWrite = (name: ActorVersion, origin: Int, at: Instant)
+
     private struct Acknowledged {
+        let actor: ActorID
         let at: Instant
         /// The number of other nodes that were up at that time and do not have the version yet.
         var awaited: Int
@@ -122,9 +137,10 @@ package struct RunMetrics {
     }
 
     /// - Parameter others: the number of running nodes besides the writer.
-    package mutating func acknowledged(version: UInt64, by node: Int, at now: Instant, others: Int) {
-        acknowledgements[node][version] = Acknowledged(
-            at: now, awaited: others, awaitedReady: readyFrom[node] == nil ? nil : readyNodes - 1, serial: versionsAcknowledged)
+    package mutating func acknowledged(_ name: ActorVersion, by node: Int, at now: Instant, others: Int) {
+        acknowledgements[node][name.version] = Acknowledged(
+            actor: name.actor, at: now, awaited: others, awaitedReady: readyFrom[node] == nil ? nil : readyNodes - 1,
+            serial: versionsAcknowledged)
         versionsAcknowledged += 1
     }
 
@@ -153,6 +169,29 @@ package struct RunMetrics {
             unready.record(latency)
         }
         return latency
+    }
+
+    package var openWrites: [OpenWrite] {
+        acknowledgements.enumerated().flatMap { origin, writes in
+            writes.keys.sorted().compactMap { version -> OpenWrite? in
+                guard let write = writes[version], write.awaited > 0 else { return nil }
+                return (ActorVersion(write.actor, version), origin, write.at)
+            }
+        }
+    }
+
+    package func undelivered(_ write: OpenWrite, to node: Int, at now: Instant, quietSince: Instant?) -> Undelivered {
+        Undelivered(
+            name: write.name, origin: write.origin, node: node, start: write.at, end: now, quietSince: quietSince,
+            readyFrom: readyFrom[node])
+    }
+
+    /// Records a write as if it had arrived when the wait for it ended. This is only for a copy of the metrics, after the run.
+    package mutating func assumeApplied(_ write: Undelivered) {
+        readyFrom[write.node] = write.readyFrom
+        _ = applied(
+            version: write.name.version, of: write.origin, on: write.node, at: write.end, upSince: write.start,
+            quietSince: write.quietSince)
     }
 
     /// When a version was acknowledged; nil when it never was.

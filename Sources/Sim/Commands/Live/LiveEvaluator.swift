@@ -181,7 +181,7 @@ package final class LiveEvaluator: ClusterView {
             let (firing, request, failure) = evidence.commands.migrations[index]
             let outcome: MigrationLog.Outcome =
                 failure.map { .refused($0, agents[request.node].ledger) } ?? .committed(migrationVersions[index]?.name)
-            referee.migrations.record(outcome, of: firing, at: request.node)
+            referee.migrations.record(outcome, of: firing, at: request.node, now: now)
         case .faultStarts(let index):
             activeFaults += 1
             referee.faultStarted(index, in: self)
@@ -208,7 +208,7 @@ package final class LiveEvaluator: ClusterView {
         let agent = agents[process.node]
         if agent.process !== process { processStarts(process, agent) }
         if case .transactionCommitted(let chunks) = step.event, let version = chunks.first?.id.version, now >= .zero {
-            referee.committed(version: version, by: process.node, at: now)
+            referee.committed(ActorVersion(chunks[0].id.actor, version), by: process.node, at: now)
             noteMigration(chunks[0], at: process.node, step.now)
             if agent.writing.contains(UInt64(now.nanoseconds)) {
                 referee.acknowledged.record(host: writer(process.actor, at: agent.index), actor: process.actor, version: version, rows: [])

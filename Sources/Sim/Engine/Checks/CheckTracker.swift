@@ -12,6 +12,8 @@ package struct CheckTracker {
         let condition: Condition?
         /// For a metric with a condition, the latencies that match it.
         var latencies = Histogram()
+        /// For a latency, its least possible value if the writes that never arrived count, and the one that has waited longest.
+        var undelivered: (value: Double, example: String)?
         /// For `eventually`, the period in which the goal must be reached. Nil if the fault it refers to does not fire in this run.
         var window: ClosedRange<Instant>?
         var goal: GoalTracker?
@@ -43,6 +45,8 @@ package struct CheckTracker {
     /// The checks that have a condition, with the occasion they apply to.
     private var conditional: [(check: Int, occasion: Check.Occasion)] = []
     private var conditionalLatencies: [Int] = []
+    /// The checks that set an upper bound on the time in which writes reach other nodes.
+    private(set) var latencyBounds: [Int] = []
     /// The time of the first violation, if any.
     package private(set) var firstViolation: Instant?
 
@@ -58,6 +62,9 @@ package struct CheckTracker {
                 case .metric: conditionalLatencies.append(index)
                 case .always, .eventually, .only: break
                 }
+            }
+            if case .metric(let name, _?, _) = check, name.hasSuffix("_ms"), name.hasPrefix("propagation.") || name.hasPrefix("coverage.") {
+                latencyBounds.append(index)
             }
             if case .eventually(_, let after, let within) = check {
                 if let begin = faults.time(of: after).map({ max(.zero, $0) }) {
@@ -102,6 +109,19 @@ package struct CheckTracker {
     }
 
     package mutating func measured(_ latency: Duration, inCheck check: Int) { entries[check].latencies.record(latency) }
+
+    /// - Parameter metrics: those of the run, with all undelivered writes as samples.
+    mutating func include(undelivered writes: [RunMetrics.Undelivered], inCheck check: Int, metrics: RunMetrics) {
+        guard case .metric(let name, _, _) = entries[check].check, let longest = writes.max(by: { $0.end - $0.start < $1.end - $1.start })
+        else { return }
+        var latencies = entries[check].latencies
+        for write in writes { latencies.record(write.end - write.start) }
+        let whole = ReportMetrics.all.first { $0.name == name }.flatMap { SimulationReport.Metric($0, of: metrics) }
+        entries[check].undelivered = (
+            entries[check].condition == nil ? whole?.value ?? 0 : Self.value(of: name, latencies),
+            "node:\(longest.node) still lacked at \(longest.end) what node:\(longest.origin) wrote at \(longest.start)"
+        )
+    }
 
     package mutating func occurred(_ occasion: Check.Occasion, at now: Instant, _ detail: @autoclosure () -> String) {
         let index = occasion.ordinal
@@ -275,6 +295,13 @@ package struct CheckTracker {
                     result.isJudged = !result.valid
                     result.detail = result.valid ? "not evaluated: nothing was measured" : "nothing was measured: \(result.detail)"
                     result.facts = result.valid ? nil : FailureFacts(result.detail)
+                }
+                if result.valid, let (least, example) = entry.undelivered,
+                    case (false, let excess, _) = MetricBound.evaluate(least, atMost: atMost, atLeast: nil)
+                {
+                    (result.valid, result.isJudged) = (false, true)
+                    result.detail = "\(excess), counting the writes that never arrived: \(example)"
+                    result.facts = FailureFacts(result.detail, exceedsUpperBound: true)
                 }
                 guard result.valid else { break }
                 if let (cause, remedy) = entry.doubt { return .missing(entry.name, cause, remedy: remedy) }

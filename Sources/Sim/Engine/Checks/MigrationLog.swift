@@ -19,9 +19,17 @@ package struct MigrationLog {
     }
 
     /// In the order in which they ended.
-    private var runs: [(firing: Int, node: Int, outcome: Outcome)] = []
+    private var runs: [(firing: Int, node: Int, outcome: Outcome, time: Instant)] = []
 
-    package mutating func record(_ outcome: Outcome, of firing: Int, at node: Int) { runs.append((firing, node, outcome)) }
+    package mutating func record(_ outcome: Outcome, of firing: Int, at node: Int, now: Instant) {
+        runs.append((firing, node, outcome, now))
+    }
+
+    func lastCommit(ofFault fault: Int, _ plan: FaultPlan) -> Instant? {
+        runs.last { run in
+            if case .committed = run.outcome { plan.occurrences[run.firing].fault == fault } else { false }
+        }?.time
+    }
 
     /// An error on any node fails the migration. Otherwise it needs one firing that all of its nodes have run.
     func status(ofFault fault: Int, in scenario: Scenario, _ plan: FaultPlan) -> Status? {

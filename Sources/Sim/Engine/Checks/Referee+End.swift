@@ -11,6 +11,7 @@ extension Referee {
         for node in cluster.observed { checkState(of: node, in: cluster) }
         checkAcknowledgedWrites(cluster)
         checkUnseenWrites(cluster)
+        checkLatencyBounds(cluster)
     }
 
     /// A host reports an unseen write only once it has both that and the migration.

@@ -27,6 +27,11 @@ package final class Referee {
     /// The number of active faults, and when the last one ended.
     private var activeFaults = 0
     private var lastFaultEnd = Instant(nanoseconds: -1)
+    /// When the last fault ended; nil while one is active.
+    var quietSince: Instant? { activeFaults == 0 ? lastFaultEnd : nil }
+    /// The writes that processes lacked when they ended, and when each node's processes ended. Kept only for bounds on latencies.
+    var undelivered: [RunMetrics.Undelivered] = []
+    var stops: [(node: Int, at: Instant)] = []
     /// The nodes that are up. Never iterated.
     private var live: Set<Int> = []
     /// Heals and restarts that the cluster has not recovered from yet.
@@ -93,6 +98,7 @@ package final class Referee {
             departures.ends(machine.identity, generation: generation, at: now)
         }
         live.remove(node)
+        noteUndelivered(to: machine, at: now)
         let isMissed = isPaused || lastStalled >= .zero && lastStalled > now - Self.aftermath
         metrics.crashed(node, at: isMissed ? nil : now)
         metrics.witnesses.crashed(node, at: now, counts: !isMissed, others: (0..<scenario.topology.nodes).map(live.contains))
@@ -120,12 +126,12 @@ package final class Referee {
         lastFaultEnd = now
     }
 
-    package func committed(version: UInt64, by node: Int, at now: Instant) {
+    package func committed(_ name: ActorVersion, by node: Int, at now: Instant) {
         // The initial rows are not part of the load, and their large transactions would determine the tail latency.
         if scenario.initialRows.isEmpty || now >= .zero + scenario.warmup {
-            metrics.acknowledged(version: version, by: node, at: now, others: live.count - 1)
+            metrics.acknowledged(name, by: node, at: now, others: live.count - 1)
         }
-        recorder?.note(node, .broadcast, "commits version \(version)", at: now)
+        recorder?.note(node, .broadcast, "commits version \(name.version)", at: now)
     }
 
     // MARK: Notices and measurements
@@ -267,7 +273,6 @@ package final class Referee {
 
     private func applied<Cluster: ClusterView>(_ version: UInt64, of actor: ActorID, at node: Cluster.Observed, in cluster: Cluster) {
         guard let origin = cluster.node(of: actor) else { return }
-        let quietSince = activeFaults == 0 ? lastFaultEnd : nil
         let now = cluster.now
         let applied = metrics.applied(version: version, of: origin, on: node.index, at: now, upSince: node.upSince, quietSince: quietSince)
         guard let latency = applied else { return }

@@ -17,6 +17,9 @@ package struct WorkloadTally: Sendable {
         var executions: [Instant] = []
         var firstChange: Instant?
         var lastRefusal: String?
+        /// When the last transaction was due that completed, and the last one that a retry would not have helped.
+        var lastCompletion = Instant.distantPast
+        var lastRejection: (due: Instant, message: String)?
 
         var completed: Int { changed + unchanged }
 
@@ -53,6 +56,7 @@ package struct WorkloadTally: Sendable {
     package mutating func done(_ transaction: PlannedTransaction, changed: Bool) {
         guard let index = transaction.workload else { return }
         if changed { counts[index].changed += 1 } else { counts[index].unchanged += 1 }
+        counts[index].lastCompletion = max(counts[index].lastCompletion, transaction.due)
         if changed, counts[index].firstChange == nil { counts[index].firstChange = transaction.due }
         if testsApplication { counts[index].executions.append(transaction.due) }
     }
@@ -61,6 +65,7 @@ package struct WorkloadTally: Sendable {
     package mutating func refused(_ transaction: PlannedTransaction, at now: Instant, _ failure: SQLFailure) {
         guard let index = transaction.workload else { return }
         counts[index].lastRefusal = failure.message
+        if failure.kind != .temporary { counts[index].lastRejection = (transaction.due, failure.message) }
         switch failure.kind {
         case .constraint:
             counts[index].constrained += 1
@@ -94,6 +99,16 @@ package struct WorkloadTally: Sendable {
         workloads.map { counts[$0] }.filter { $0.writes || $0.changed > 0 }.contains {
             $0.executions.contains(where: isWanted) || $0.mismatched == 0 && $0.attempts.contains(where: isWanted)
         }
+    }
+
+    /// Describes a rejection of a repeating write after `time`, if no write to the application's tables has completed since then.
+    func onlyRejections(after time: Instant) -> String? {
+        let writers = counts.indices.filter { scenario.workloads[$0].requests == nil && (counts[$0].writes || counts[$0].changed > 0) }
+        guard writers.allSatisfy({ counts[$0].lastCompletion <= time }) else { return nil }
+        for index in scenario.repeatingWriters where writers.contains(index) {
+            if let (due, message) = counts[index].lastRejection, due > time { return "\(scenario.label(ofWorkload: index)): \(message)" }
+        }
+        return nil
     }
 
     package var writes: SimulationReport.WriteCounts {

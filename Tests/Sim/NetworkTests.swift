@@ -125,6 +125,25 @@ import Testing
         #expect(impatient.metric("network.messages_lost") ?? 0 > 0)
     }
 
+    @Test("transport: a handshake does not suffer a short loss for longer than its timeout")
+    func lossyHandshake() throws {
+        let text = """
+            format = 1
+            name = "handshake"
+            about = "A handshake begins in a short spell of loss."
+            run = { duration = "40s", warmup = "1s", drain = "20s" }
+            topology.nodes = 2
+            link = [{ latency = "300ms" }]
+            workload = [{ kind = "upsert", table = "items", every = "1s", keys = { dist = "sequential" } }]
+            fault = [{ id = "loss", kind = "loss", share = "70%", at = "0s", for = "3s" }]
+            check = [{ always = "no-acked-write-lost" }, { eventually = "converged", after = "heal", within = "3s" }]
+            [schema]
+            sql = "CREATE TABLE items (id INTEGER NOT NULL PRIMARY KEY, name TEXT NOT NULL DEFAULT '')"
+            """
+        let report = Simulation(scenario: try Scenario.parse(text, file: "handshake.toml"), seed: 4).run()
+        #expect(report.valid, "\(report.failures)")
+    }
+
     @Test("transport: between cold machines a datagram waits for a handshake, unless they have just talked or keep their connection")
     func cold() throws {
         let text = """

@@ -296,7 +296,8 @@ package final class SimulatedTransport {
         connections[index].isEstablished = true
         refusals[.init(connection: index, host: host.index)] = nil
         refusals[.init(connection: index, host: peer.index)] = nil
-        connections[index].readyAt = back
+        // All retransmissions are drawn with the loss of this moment, which may soon end. An agent would dial again after its timeout.
+        connections[index].readyAt = min(back, now + host.settings.machine.connectTimeout)
         connections[index].processIDs = host.index < peer.index ? (host.processID, peer.processID) : (peer.processID, host.processID)
     }
 

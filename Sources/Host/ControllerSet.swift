@@ -99,6 +99,10 @@ package final class ControllerSet: ControllerContext {
             evidenceRevision = changes.revision
             announce(.evidenceChanged(members))
         }
+        switch input {
+        case .storeReplied(_, .applied), .storeUpdated: availability.standings?.noteMerge(in: self)
+        default: break
+        }
         for notification in effects.notifications { announce(.notified(notification)) }
         if needsReview { announce(.review) }
     }
@@ -177,6 +181,9 @@ package final class ControllerSet: ControllerContext {
 
     /// What keeps this host from reaching members that are running.
     package var obstacles: [String] { availability.symptoms(in: self).map(\.text) }
+
+    /// The node lacks this host's latest `CheckEvidence`, so the driver must report before it makes the node leave.
+    package var isReportDue: Bool { availability.standings?.isReportDue == true }
 
     /// Fills in the parts of this host's health report that other hosts' controllers read.
     package func describe(in health: inout NodeHealth) {

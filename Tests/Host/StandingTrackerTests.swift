@@ -128,7 +128,22 @@ import Testing
         view.at(3, nil, .init(checks: .current(version: 4), hasArrived: false, isMerged: { $0 < 3 }))
         #expect(view.hosts[Self.peer]?.failures == [7])
         view.at(4, nil, .init(checks: .current(version: 4), hasArrived: !arrives, isMerged: { _ in arrives }))
+        // A later version may overtake it.
+        #expect(view.hosts[Self.peer]?.failures == (arrives ? [] : [7]))
+        view.at(7)
         #expect(view.hosts[Self.peer]?.failures == [] && !view.tracker.needsClock)
+    }
+
+    @Test("standings: merges are watched only while a setback applies, and end it without any time passing")
+    func mergedSetback() {
+        let view = View()
+        var report = CheckEvidence.current(version: 3)
+        report.setbacks = [.init(tag: 7, version: 3)]
+        view.at(1, nil, .init(checks: report, hasArrived: false, isMerged: { $0 < 3 }))
+        #expect(!view.tracker.needsMerges)
+        #expect(view.at(2) == .trusted && view.tracker.needsMerges)
+        view.at(2, nil, .init(checks: report))
+        #expect(view.hosts[Self.peer]?.failures == [] && !view.tracker.needsMerges)
     }
 
     @Test("standings: a setback ends when the member withdraws it, although neither version is merged")

@@ -66,6 +66,20 @@ def test_setbacks_last(workspace: Workspace) -> None:
     wait_for_ports(observer, [5, 9], "the new address")
 
 
+def test_drains_before_a_restart(workspace: Workspace) -> None:
+    """Drains that come faster than the health reports are not lost when their agent stops at once."""
+    observer, owner = pair(workspace)
+    for port in range(1, 6):
+        put(owner, "service/register", Name="web", ID=f"web{port}", Port=port)
+    wait_for_ports(observer, [1, 2, 3, 4, 5], "the instances")
+    with locked(observer):
+        for port in range(1, 5):
+            put(owner, f"service/maintenance/web{port}?enable=true")
+        owner.terminate()
+        owner.start()
+        wait_for_ports(observer, [5], "the drains")
+
+
 def test_too_many_withdrawals(workspace: Workspace) -> None:
     """When the waiting deregistrations no longer fit into a report, the named ones stay out."""
     observer, owner = pair(workspace)

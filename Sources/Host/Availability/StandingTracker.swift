@@ -12,6 +12,8 @@ struct StandingTracker {
     static let gapTime = Duration.seconds(8)
     /// A setback is applied from memory once its version has been missing for this long. The version usually follows at once.
     static let mergeTime = Duration.seconds(1)
+    /// How long a setback outlasts the arrival of its member's latest version. Its own version is usually fetched within that time.
+    static let overtakenTime = Duration.seconds(3)
     /// How long a member that was in doubt stays so after its return, while its evidence is missing.
     static let returnTime = Duration.seconds(15)
 
@@ -55,6 +57,8 @@ struct StandingTracker {
         var since: Instant
         /// The generation of the member's process that can withdraw it; nil once that one may have forgotten it.
         var author: UInt64?
+        /// When the member's latest version was first here without it.
+        var overtakenAt: Instant?
     }
 
     private struct Entry {
@@ -82,6 +86,8 @@ struct StandingTracker {
     private var entries: [ActorID: Entry] = [:]
     /// The members whose standing changes with time, or when a version arrives.
     private var waiting: Set<ActorID> = []
+    /// The members with failures that are applied from memory.
+    private var amended: Set<ActorID> = []
     private var changes = ServiceHostChanges()
     private var facts = Facts()
     private var ownChecks: OwnChecks?
@@ -161,6 +167,10 @@ struct StandingTracker {
     /// Whether the passing of time, or the arrival of a version, can change a standing.
     var needsClock: Bool { !waiting.isEmpty }
 
+    /// Whether the arrival of a version can bring an instance back. That must not wait for the clock, or the catalog would deny an instance
+    /// whose rows it has.
+    var needsMerges: Bool { !amended.isDisjoint(with: waiting) }
+
     /// The members that have returned and are not trusted yet, each with the time of its return.
     var returned: [(actor: ActorID, since: Instant)] {
         waiting.sorted().compactMap { entries[$0] }.filter { $0.wait != nil && $0.host.state.isPresent && !$0.isUnheard }
@@ -202,6 +212,7 @@ struct StandingTracker {
         let isStopped = entry.host.state == .left && entry.wait.map { now < $0.until } == true
         let isUnsettled = entry.wait != nil || entry.isUnheard || entry.hasFailures || !entry.unmerged.isEmpty
         if isStopped || entry.host.state.isPresent && isUnsettled { waiting.insert(actor) } else { waiting.remove(actor) }
+        if entry.host.failures.isEmpty { amended.remove(actor) } else { amended.insert(actor) }
         entries[actor] = entry
         if entry.host != old { changes[actor] = entry.host }
     }
@@ -229,7 +240,7 @@ struct StandingTracker {
     private func trackSetbacks(_ evidence: Evidence, of entry: inout Entry, now: Instant) {
         let (known, generation, named) = (entry.unmerged, entry.host.record.generation, evidence.checks?.setbacks ?? [])
         let forgotten = named.count == CheckEvidence.failureLimit || named.first?.isMark == true ? named[0].version : 0
-        // Its version may never arrive, so the rows of the member's latest change end it too.
+        // Its version may never arrive, so the rows of the member's latest change end it too, after `overtakenTime`.
         let hasRows = evidence.checks?.isCurrent == true && evidence.hasArrived
         entry.unmerged = [:]
         for setback in named where !setback.isMark && !evidence.isMerged(setback.version) {
@@ -237,8 +248,10 @@ struct StandingTracker {
             let author = old?.version == setback.version ? old?.author : generation
             entry.unmerged[setback.tag] = Setback(version: setback.version, since: old?.since ?? now, author: author)
         }
-        for (tag, var setback) in hasRows ? [] : known.sorted(by: { ($0.value.version, $0.key) < ($1.value.version, $1.key) })
+        for (tag, var setback) in known.sorted(by: { ($0.value.version, $0.key) < ($1.value.version, $1.key) })
         where entry.unmerged.count < Self.setbackLimit && !named.contains(where: { $0.tag == tag }) && !evidence.isMerged(setback.version) {
+            if hasRows { setback.overtakenAt = setback.overtakenAt ?? now }
+            if hasRows, let since = setback.overtakenAt, now - since >= Self.overtakenTime { continue }
             if setback.version <= forgotten { setback.author = nil }
             if evidence.checks?.isChange != true || setback.author != generation { entry.unmerged[tag] = setback }
         }
@@ -261,6 +274,7 @@ struct StandingTracker {
     private mutating func forget(_ actor: ActorID) {
         entries[actor] = nil
         waiting.remove(actor)
+        amended.remove(actor)
         changes.updateValue(nil, forKey: actor)
     }
 

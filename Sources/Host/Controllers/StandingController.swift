@@ -17,7 +17,7 @@ final class StandingController: Controller {
     private var inheritedVersion: UInt64 = 0
     /// A report takes time in proportion to the members, so a mere later version causes at most one in each tick.
     private var nextReport = Instant.distantPast
-    private var isReportDue = false
+    private(set) var isReportDue = false
     private var storedFailing: [ActorID]
     /// When to repeat a write of `storedFailing` that has failed.
     private var storeRetry: Instant?
@@ -56,6 +56,11 @@ final class StandingController: Controller {
             publish(in: context)
         default: break
         }
+    }
+
+    /// Call when the node may have merged versions.
+    func noteMerge(in context: any ControllerContext) {
+        if tracker.needsMerges { advance(changed: [], in: context) }
     }
 
     private func awaitsEvidence(at now: Instant) -> Bool { tracker.returned.contains { now - $0.since < StandingTracker.returnTime } }

@@ -22,7 +22,7 @@ extension HealthGossip {
     /// The maximum size of one response, and the budget for all responses in one second. Further requests in that second are dropped.
     static let answerBytes = 128 * 1_024
     /// A report that is older than this when a comparison delivers it was lost, not merely in flight.
-    private static let travelTime = Duration.seconds(10)
+    static let travelTime = Duration.seconds(10)
     /// A node that learns of more members than this at once has just joined, and its neighbours already know them.
     private static let bulk = 32
     private static let membersInBucket = 16

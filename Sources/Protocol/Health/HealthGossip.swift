@@ -59,6 +59,8 @@ struct HealthGossip: Sendable {
     /// Each tree neighbour is sent at most `updateBytes` of updates, followed by a pause of `updatePause`.
     static let updateBytes = 16 * 1_024
     static let updatePause = Duration.milliseconds(500)
+    /// The most members to which a leaving node sends its last report directly.
+    static let lastReportLimit = 64
     /// How long the report of a member that membership does not know is kept.
     static let unknownMemberTimeout = Duration.seconds(30)
 
@@ -136,6 +138,19 @@ struct HealthGossip: Sendable {
     mutating func sendTimerFired(now: Instant, context: HealthContext, into effects: inout some EffectSink) {
         isSendScheduled = false
         passOn(now: now, context: context, into: &effects)
+    }
+
+    /// Sends this node's latest setbacks and failures before it leaves, whatever the pauses. Its next process will not know them, and voids
+    /// the reports that are still in the tree, so they also go straight to the members nearest to the root.
+    mutating func sendLastReport(now: Instant, context: HealthContext, into effects: inout some EffectSink) {
+        guard let checks = entries[actor]?.checks, !checks.setbacks.isEmpty || !checks.failures.isEmpty else { return }
+        refreshOwnReport(now: now, context: context)
+        guard let own = entries[actor], now - own.publishedAt < Self.travelTime else { return }
+        let body = HealthMessage.Body.updates([item(own, of: actor, now: now)])
+        for (neighbour, _) in neighbours(context) { send(body, to: neighbour.address, context: context, into: &effects) }
+        for place in context.peers.prefix(Self.lastReportLimit) where context.members[place].record.actor != actor {
+            send(body, to: context.members[place].record.address, by: .datagram, context: context, into: &effects)
+        }
     }
 
     /// Drops the queued updates because the node has left the cluster. If it returns, comparisons recover them.
@@ -347,7 +362,8 @@ struct HealthGossip: Sendable {
         return (positions + ring).map { (context.members[peers[$0]].record, positions.contains($0)) }
     }
 
-    /// Returns the number of bytes sent. A datagram only repeats a message, so one that is too long is left out.
+    /// Returns the number of bytes sent. Reports are spread over as many datagrams as they need. A datagram only repeats a message, so
+    /// anything else that is too long is left out.
     @discardableResult
     func send(
         _ body: HealthMessage.Body, to address: Address, by carrier: Carrier = .message, context: HealthContext,
@@ -357,7 +373,7 @@ struct HealthGossip: Sendable {
         switch carrier {
         case .message: effects.send(bytes, to: address, as: .membership)
         case .datagram where bytes.count <= limits.datagramBytes: effects.send(datagram: bytes, to: address, as: .membership)
-        case .datagram: return 0
+        case .datagram: return body.halves.reduce(0) { $0 + send($1, to: address, by: carrier, context: context, into: &effects) }
         }
         return bytes.count
     }
@@ -365,5 +381,19 @@ struct HealthGossip: Sendable {
     func checkInvariants() {
         precondition(entries.count <= max(1, limits.members), "the number of health reports exceeds the member limit")
         precondition(updates.isEmpty || isSendScheduled, "queued health updates must have a timer")
+    }
+}
+
+extension HealthMessage.Body {
+    /// Empty unless it has several reports.
+    fileprivate var halves: [Self] {
+        func split(_ items: [HealthUpdate]) -> [[HealthUpdate]] {
+            items.count > 1 ? [Array(items[..<(items.count / 2)]), Array(items[(items.count / 2)...])] : []
+        }
+        switch self {
+        case .updates(let items): return split(items).map { .updates($0) }
+        case .repairs(let items): return split(items).map { .repairs($0) }
+        default: return []
+        }
     }
 }

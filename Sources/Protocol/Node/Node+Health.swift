@@ -109,6 +109,10 @@ extension Node {
         if let context = healthContext { healthGossip?.askForLags(now: now, context: context, into: &effects) }
     }
 
+    mutating func sendLastHealthReport(now: Instant, into effects: inout Effects) {
+        if let context = healthContext { healthGossip?.sendLastReport(now: now, context: context, into: &effects) }
+    }
+
     mutating func gossipHealth(now: Instant, into effects: inout Effects) {
         guard let context = healthContext else { return healthGossip?.dropUpdates() ?? () }
         healthGossip?.sendTimerFired(now: now, context: context, into: &effects)

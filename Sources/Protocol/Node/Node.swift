@@ -112,9 +112,8 @@ public struct Node {
         case .messageReceived(let sender, let bytes):
             receive(bytes, from: sender, isDatagram: false, now: now, into: &effects)
         case .sessionOpened(let id, let sender):
-            guard !isSilenced, !removalState.ignores(sender), !isForeign(sender, now: now, into: &effects) else {
-                return effects.append(.resetSession(id))
-            }
+            let isRefused = isSilenced || removalState.ignores(sender) || isForeign(sender, now: now, into: &effects)
+            guard !isRefused else { return effects.append(.resetSession(id)) }
             toSync(.sessionOpened(id, from: sender), now)
         case .sessionReceived(let id, let bytes): toSync(.sessionReceived(id, bytes: bytes), now)
         case .sessionFinished(let id): toSync(.sessionFinished(id), now)
@@ -134,7 +133,8 @@ public struct Node {
             storeReplied(token, StoreReply(result, answering: operations.kind(of: token)), now: now, into: &effects)
         case .storeChanged(let changes): storeUpdated(StoreUpdate(encoded: changes), now: now, into: &effects)
         case .commanded(.leave):
-            // Send the batched chunks before the leave messages, after which the engine may shut down.
+            // Send the health report and the batched chunks before the leave messages, after which the engine may shut down.
+            sendLastHealthReport(now: now, into: &effects)
             toBroadcast(.leaving, now)
             routeBroadcast(now: now, into: &effects)
             toMembership(.leaveRequested, now)

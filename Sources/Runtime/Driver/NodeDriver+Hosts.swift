@@ -57,6 +57,11 @@ extension NodeDriver {
         send(.report(published, lags: lags))
     }
 
+    func leave() {
+        if controllers?.isReportDue == true { report() }
+        deliver(.commanded(.leave))
+    }
+
     private func condition(now: Instant) -> NodeHealth {
         var condition = NodeHealth()
         condition.build = configuration.build

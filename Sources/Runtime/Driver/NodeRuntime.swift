@@ -405,7 +405,7 @@ public final class NodeRuntime: Sendable {
         await handOver(timeout: fatal.current == nil ? max(remaining, ShutdownTimeout.question) : ShutdownTimeout.question)
         // The readers have served peers' sync sessions until now.
         async let queriesEnded = readers.close(atMost: ShutdownTimeout.readers)
-        _ = try? await driver.loop.submit { driver.deliver(.commanded(.leave)) }
+        _ = try? await driver.loop.submit { driver.leave() }
         if await driver.left.wait(atMost: ShutdownTimeout.gracefulLeave) == nil { logger.warning("shutdown: the graceful leave timed out") }
         let transport = transport
         let transportClosed = try? await driver.loop.submit { transport.shutdown() }

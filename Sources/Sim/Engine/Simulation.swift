@@ -304,6 +304,7 @@ public final class Simulation {
             removals?.observe(event, at: host, in: self)
         case .handedOver(let outcome):
             agents?.handovers.check(outcome, at: host, in: self)
+            if host.process?.core.controllers?.isReportDue == true { sendHealthReport(at: host) }
             deliver(.commanded(.leave), to: host)
         case .clusterIdentityChanged(let identity): host.clusterIdentity = identity
         case .caughtUp:

@@ -123,6 +123,37 @@ private final class ReportingCluster {
         #expect((0..<4).allSatisfy { net.known(at: $0, of: failing)?.health.checks?.state == .unpublished })
     }
 
+    @Test("check evidence: a member that leaves sends the setbacks that the pause has held back")
+    func setbacksBeforeLeaving() {
+        let net = withEvidence(seed: 1, broken: [])
+        for version in UInt64(2)...4 {
+            net.reports[3].checks?.setbacks.append(.init(tag: UInt32(version), version: version))
+            net.cluster.handle(Event(.command(.report(net.reports[3]))), at: 3)
+            net.cluster.run(for: .milliseconds(100))
+        }
+        #expect(net.known(at: 0, of: 3)?.health.checks?.setbacks.count != 3)
+        net.cluster.handle(.commanded(.leave), at: 3)
+        net.cluster.run(for: .milliseconds(200))
+        #expect((0..<3).allSatisfy { net.known(at: $0, of: 3)?.health.checks?.setbacks.count == 3 })
+    }
+
+    @Test("check evidence: urgent reports that do not fit into one datagram overtake the messages too")
+    func manyUrgentReports() {
+        let net = ReportingCluster(24)
+        #expect(net.agrees(withinBeats: 10))
+        net.cluster.filter = { _, effect in
+            if case .sendMessage(_, let bytes) = effect { bytes[3] != HealthMessage.kind } else { true }
+        }
+        for number in 0..<24 {
+            net.reports[number].checks = .unpublished
+            net.reports[number].checks?.failures = Array(1...32)
+            net.reports[number].checks?.setbacks = (1...32).map { .init(tag: $0, version: 1 << 40) }
+            net.cluster.handle(Event(.command(.report(net.reports[number]))), at: number)
+        }
+        net.cluster.run(for: .seconds(4))
+        #expect((0..<24).allSatisfy { number in (0..<24).allSatisfy { net.known(at: number, of: $0)?.health.checks != nil } })
+    }
+
     @Test("health reports: updates that the tree loses are found by comparison")
     func lostNews() {
         let net = ReportingCluster(6)

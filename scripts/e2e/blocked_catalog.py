@@ -69,9 +69,12 @@ def test_setbacks_last(workspace: Workspace) -> None:
 def test_drains_before_a_restart(workspace: Workspace) -> None:
     """Drains that come faster than the health reports are not lost when their agent stops at once."""
     observer, owner = pair(workspace)
+    # It takes the owner's writes, so the stop does not wait.
+    third = CatalogAgent(workspace, "third", [observer], lines='host_name = "third"').start()
     for port in range(1, 6):
         put(owner, "service/register", Name="web", ID=f"web{port}", Port=port)
-    wait_for_ports(observer, [1, 2, 3, 4, 5], "the instances")
+    for agent in (observer, third):
+        wait_for_ports(agent, [1, 2, 3, 4, 5], "the instances")
     with locked(observer):
         for port in range(1, 5):
             put(owner, f"service/maintenance/web{port}?enable=true")

@@ -72,6 +72,8 @@ final class RecoveryChecker {
         switch (problem.kind, problem.subject) {
         case (.cutOff, "isolated"): return mayBeIsolated(host)
         case (.cutOff, _): return awaited.contains { problem.subject == "\($0.id)" }
+        // A restored signer cannot know what a lost host has revoked, so it asks the operator to remove that host.
+        case (.certificate, _): return awaited.contains { problem.text.contains("\($0.name) with the actor ID \($0.id)") }
         case (.other, "postponed purge"): return !awaited.isEmpty
         // Transactions wait for DDL that was lost with its host.
         case (.unapplied, "schema"): return scenario.sharesSchema && lacksLostVersions(host)

@@ -221,10 +221,11 @@ package final class AvailabilityController: Controller {
         } expected: {
             Set(context.hostStates().filter { !$0.isReplaced }.map(\.member.member.record.actor))
         }
+        // The closures must not read `evidence`, which is being modified while they run.
         evidence.review {
             permanentMembers(in: context) + unlistedHosts(in: context).map(\.record.actor)
-        } lacksSource: { met in
-            lacksSource(having: met, in: context)
+        } lacksSource: { [hasLostPeers = evidence.hasLostPeers] met in
+            lacksSource(having: met, hasLostPeers: hasLostPeers, in: context)
         }
         if isSole == nil, evidence.isConfirmed { isSole = evidence.hadSynced && !knowsPermanentHost(in: context) }
         if evidence.takeCatchUp() { readiness.caughtUp(now: context.now) }
@@ -246,10 +247,10 @@ package final class AvailabilityController: Controller {
     }
 
     /// For a host that has met only peers which have never synced. A dead bootstrap address does not hold up a cluster that may be new.
-    private func lacksSource(having met: Set<ActorID>, in context: any ControllerContext) -> Bool {
+    private func lacksSource(having met: Set<ActorID>, hasLostPeers: Bool, in context: any ControllerContext) -> Bool {
         let (node, known, own) = (context.node, context.knownHosts.hosts, context.node.configuration.actor)
         // Its lost peers were all ephemeral. They may be gone for good, so they only get the time to call it.
-        if readiness.isFirst { return evidence.hasLostPeers && context.now - startedAt < ReadinessTracker.formerPeersTimeout }
+        if readiness.isFirst { return hasLostPeers && context.now - startedAt < ReadinessTracker.formerPeersTimeout }
         guard knowsCluster || node.ledger.actors.contains(where: { $0 != own && !met.contains($0) }) else { return false }
         if !permanentMembers(in: context).allSatisfy(met.contains) { return true }
         let removed = context.records(of: .removal).compactMap { HostRemoval($0)?.actor }

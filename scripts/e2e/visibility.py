@@ -89,7 +89,8 @@ def test_update_during_rollout(workspace: Workspace) -> None:
     second.start()
     update = write(first, "UPDATE svc SET seen = 5")
     after = f"{update['actor_id'].replace('-', '')}:{update['version']}"
-    check_equal(read_status(second, after, timeout=25), 200, "a read after the update")
+    check_equal(read_status(second, f"{after}-{update['version']}", timeout=25), 200, "a read that needs only a complete version")
+    check_equal(read_status(second, after), 503, "a read that needs all rows of the update")
     check_equal(second.client().query("SELECT port, seen FROM svc"), [[80, 5]], "the rows during the rollout")
     write(second, "DELETE FROM svc WHERE port = 0 OR seen < 5")
 

@@ -48,6 +48,36 @@ def test_version_read_before_the_block(workspace: Workspace) -> None:
     check_equal(hosts.psql("SELECT price FROM items WHERE id = 1", node=1), "500", "the price")
 
 
+def test_second_version_read(workspace: Workspace) -> None:
+    """Django reads its version table twice and plans by the first result, so the second read does not excuse a migration in between."""
+    hosts = start(workspace)
+    with tool(hosts.ports[0]) as first, tool(hosts.ports[1]) as second:
+        check("ERROR" not in second(READ), "the first read")
+        check("ERROR" not in first(MIGRATE.format(1)), "the other tool's migration")
+        shared_schema.wait_for_content(hosts.agents, "the migration")
+        check("ERROR" not in second(READ), "the second read")
+        check("ERROR:40001" in second(MIGRATE.format(2)), "the second tool is refused")
+        second("ROLLBACK")
+        for sql in (READ, "INSERT INTO django_migrations VALUES (3)"):
+            check("ERROR" not in second(sql), f"{sql} after the refusal")
+    check_equal(hosts.psql("SELECT price FROM items", node=1), "500", "the price")
+
+
+def test_write_without_a_block(workspace: Workspace) -> None:
+    """A tool's write outside a block is refused if it has waited for the lease of another host's migration."""
+    hosts = start(workspace)
+    update = "UPDATE items SET price = price * 100"
+    with tool(hosts.ports[0]) as first, tool(hosts.ports[1]) as second, concurrent.futures.ThreadPoolExecutor() as pool:
+        for number, sql in enumerate((update, f"{update}; INSERT INTO django_migrations VALUES (9)")):
+            check("ERROR" not in second(READ), "the read")
+            check("ERROR" not in first(f"BEGIN; {update}"), "the first tool's update")
+            waiting = pool.submit(second, sql)
+            time.sleep(0.5)
+            check("ERROR" not in first(f"INSERT INTO django_migrations VALUES ({number}); COMMIT"), "the commit")
+            check("ERROR:40001" in waiting.result(), f"the second tool's {sql} is refused")
+    check_equal(hosts.psql("SELECT price FROM items", node=1), "50000", "the price")
+
+
 def test_held_child(workspace: Workspace) -> None:
     """An insert that a migration has held finds that its parent is gone."""
     hosts = start(workspace)

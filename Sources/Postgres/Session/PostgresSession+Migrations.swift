@@ -23,14 +23,13 @@ extension PostgresSession {
     func noteVersionRead(of plan: StatementPlan) throws {
         let names = schema.versionTables
         guard plan.tables.contains(where: { names.contains(folded($0)) }) else { return }
-        // Under the lease, the tool decides afresh.
-        migrationsAtVersionRead = transaction.holdsWriter ? nil : try visibleMigrations()
+        // Under the lease, the tool decides afresh. Otherwise its first read counts: Django reads twice, and plans by the first result.
+        migrationsAtVersionRead = transaction.holdsWriter ? nil : try migrationsAtVersionRead ?? visibleMigrations()
     }
 
-    /// Call before a write. The check is made once for each transaction, whose own conversions count as migrations.
+    /// Call before each attempt to write. If another host migrates while it waits for the lease, its plan is outdated and it starts again.
     func checkVersionRead() throws {
-        guard !transaction.hasCheckedVersionRead else { return }
-        guard try migrationsAtVersionRead == transaction.migrations ?? visibleMigrations() else {
+        guard try migrationsAtVersionRead == visibleMigrations() else {
             migrationsAtVersionRead = nil
             throw PostgresError(
                 "40001", "another host has run a migration since this session read its version table",

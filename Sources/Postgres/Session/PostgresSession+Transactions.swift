@@ -73,7 +73,8 @@ extension PostgresSession {
         guard transaction.block != .none else { return }
         portals.keep { $0.isHeld && (isCommitted || $0.number <= transaction.lastPortal) }
         releaseHandle()
-        if transaction.hasCheckedVersionRead, migrationsAtVersionRead != nil { migrationsAtVersionRead = sql.migrations }
+        // The transaction's own conversions count as migrations.
+        if isCommitted, transaction.hasCheckedVersionRead, migrationsAtVersionRead != nil { migrationsAtVersionRead = sql.migrations }
         if var original = transaction.originalVariables {
             if isCommitted {
                 original = variables

@@ -33,7 +33,7 @@ final class PostgresSession: @unchecked Sendable {
     var transaction = TransactionState()
     /// Set after a serialization failure: the next transaction reserves the writer if its first query has the same tables.
     var retry: (tables: BytewiseSet, until: Instant, reservation: Duration)?
-    /// `SessionSchema.migrations` when the session last read a version table without the lease, or last wrote after that.
+    /// `SessionSchema.migrations` when the session first read a version table without the lease, or last wrote after that.
     var migrationsAtVersionRead: UInt64?
     /// The `CommonValues.revision` for which the plans were made.
     var statisticsRevision: UInt64

@@ -84,6 +84,26 @@ def test_actions_follow_the_types(workspace: Workspace) -> None:
         ("DELETE FROM p WHERE id = 3", "0A000"), "DELETE FROM p WHERE id = 4", ("TABLE d", [["3"]]))
 
 
+def test_two_cascades_into_one_row(workspace: Workspace) -> None:
+    """Both references of a row follow their parents, also if they are its key, and so do the row's own children."""
+    node = "INTEGER NOT NULL REFERENCES node ON UPDATE CASCADE"
+    expect(
+        Session(start(workspace).port),
+        "CREATE TABLE node (id int PRIMARY KEY); INSERT INTO node VALUES (2), (3), (4)",
+        f"CREATE TABLE edge (a {node}, b {node}, PRIMARY KEY (a, b)); INSERT INTO edge VALUES (2, 3), (2, 4)",
+        "CREATE TABLE label (a int, b int, FOREIGN KEY (a, b) REFERENCES edge ON UPDATE CASCADE); INSERT INTO label VALUES (2, 3)",
+        "SET patina.dialect = sqlite",
+        f"CREATE TABLE packed (a {node}, b {node}, PRIMARY KEY (a, b)) WITHOUT ROWID",
+        f"CREATE TABLE aliased (a {node} PRIMARY KEY, b {node})",
+        "SET patina.dialect = postgres",
+        "INSERT INTO packed VALUES (2, 3); INSERT INTO aliased VALUES (2, 3)",
+        "UPDATE node SET id = id - 1",
+        ("TABLE label UNION ALL TABLE packed UNION ALL TABLE aliased", [["1", "2"]] * 3),
+        "UPDATE node SET id = id + 100",
+        ("TABLE label UNION ALL TABLE packed UNION ALL TABLE aliased", [["101", "102"]] * 3),
+        ("TABLE edge ORDER BY b", [["101", "102"], ["101", "103"]]))
+
+
 def test_padded_references(workspace: Workspace) -> None:
     """A `bpchar` references a text without its trailing spaces, also after a change of type."""
     expect(

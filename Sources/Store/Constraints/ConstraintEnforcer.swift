@@ -325,7 +325,7 @@ final class ConstraintEnforcer: RowWatcher {
     private func runActions(for changes: [ParentChange], sparing written: [Int: Set<[Value]>]) throws(StoreError) -> [ParentChange] {
         var unchecked: [ParentChange] = []
         // Children are moved by identity and last, because one parent may have taken the old key of another.
-        var moves: [(key: ConstraintRules.ForeignKey, values: [Value])] = []
+        var moves = CascadedUpdates()
         var taken: [[Value]: Int64] = [:]
         func identity(_ rule: Int, _ values: [Value]) throws(StoreError) -> [Value] {
             [.integer(Int64(rule))] + (try cachedRules.foreignKeys[rule].rule.searches?.parent.identity(of: values) ?? values)
@@ -359,11 +359,11 @@ final class ConstraintEnforcer: RowWatcher {
                 if try lookup(key).hasChildren(old) { throw violation(of: rule, .stillReferenced, change.old, Self.stillReferenced) }
             case (.cascade, nil): for rows in selections { try act(key, "DELETE FROM \(child) WHERE \(rows.condition)", rows.values) }
             case (.cascade, let new?):
-                let rows = try lookup(key).children(of: old, collected: moves.count)
+                let rows = try lookup(key).children(of: old, collected: moves.rows.count)
                 guard !rows.isEmpty else { continue }
                 let values: [Value]
                 do throws(StoreError) { values = try rule.childValues(for: new) } catch { throw concealing(error, about: [key.child.name]) }
-                moves += rows.map { (key, values + $0) }
+                for row in rows { moves.assign(values, toChild: row, of: key) }
             case (.setNull, _), (.setDefault, _):
                 guard let defaults = action == .setNull ? rule.childColumns.map({ _ in "NULL" }) : try rule.childDefaults() else {
                     guard try lookup(key).hasChildren(old) else { continue }
@@ -378,8 +378,9 @@ final class ConstraintEnforcer: RowWatcher {
                 if action == .setDefault { unchecked.append(change) }
             }
         }
-        for (key, values) in moves {
-            let assignments = key.rule.childColumns.map { "\(quoted($0.name)) = ?" }.joined(separator: ", ")
+        for row in moves.rows {
+            let (key, values) = (row.key, row.values + row.identity)
+            let assignments = row.columns.map { "\(quoted($0)) = ?" }.joined(separator: ", ")
             try act(key, "UPDATE OR ABORT \(quoted(key.child.name)) SET \(assignments) WHERE \(Self.isRow(of: key.child))", values)
         }
         return unchecked

@@ -104,6 +104,17 @@ def test_two_cascades_into_one_row(workspace: Workspace) -> None:
         ("TABLE edge ORDER BY b", [["101", "102"], ["101", "103"]]))
 
 
+def test_upsert_reuses_a_referenced_value(workspace: Workspace) -> None:
+    """Children follow their parent to its new value, although the same statement gives the old one to a new row."""
+    expect(
+        Session(start(workspace).port),
+        "CREATE TABLE p (id int PRIMARY KEY, code text UNIQUE); INSERT INTO p VALUES (1, 'a')",
+        "CREATE TABLE c (a text REFERENCES p (code) ON UPDATE CASCADE, b text REFERENCES p (code) ON UPDATE SET NULL)",
+        "INSERT INTO c VALUES ('a', 'a')",
+        "INSERT INTO p VALUES (1, 'z'), (2, 'a') ON CONFLICT (id) DO UPDATE SET code = excluded.code",
+        ("TABLE c", [["z", None]]))
+
+
 def test_padded_references(workspace: Workspace) -> None:
     """A `bpchar` references a text without its trailing spaces, also after a change of type."""
     expect(

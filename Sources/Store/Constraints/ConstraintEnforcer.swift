@@ -37,6 +37,8 @@ final class ConstraintEnforcer: RowWatcher {
     private var uniqueRows: [(rule: Int, identity: [Value])] = []
     private var childRows: [(rule: Int, identity: [Value])] = []
     private var parentChanges: [ParentChange] = []
+    /// Inserted values of a referenced UNIQUE key. An upsert may have changed their previous owner.
+    private var insertedParents: [(rule: Int, key: [Value])] = []
     private var deferredKeys: [DeferredKey] = []
     private var deferrals = Deferrals()
     /// The deferrals when savepoint number n was opened. A savepoint without an entry had none.
@@ -154,7 +156,9 @@ final class ConstraintEnforcer: RowWatcher {
         return plan
     }
 
-    private func forgetChanges() { if hasChanges { (uniqueRows, childRows, parentChanges, rowError) = ([], [], [], nil) } }
+    private func forgetChanges() {
+        if hasChanges { (uniqueRows, childRows, parentChanges, insertedParents, rowError) = ([], [], [], [], nil) }
+    }
 
     /// Called before each statement of a client.
     func statementBegins(_ plan: ConflictPlan?) throws(StoreError) {
@@ -205,9 +209,13 @@ final class ConstraintEnforcer: RowWatcher {
                 childRows.append((rule, values.identity(after: operation, in: table)))
             }
         }
-        guard operation != SQLITE_INSERT else { return }
         for rule in own.asParent {
-            let fields = cachedRules.foreignKeys[rule].parentFields
+            let key = cachedRules.foreignKeys[rule]
+            let fields = key.parentFields
+            if operation == SQLITE_INSERT {
+                if key.actsOnUniqueUpdate { insertedParents.append((rule, fields.map { values.after(operation, $0, in: table) })) }
+                continue
+            }
             guard isAffected(fields) else { continue }
             let new = operation == SQLITE_DELETE ? nil : fields.map { values.after(operation, $0, in: table) }
             parentChanges.append(ParentChange(rule: rule, old: fields.map { values.before($0, in: table) }, new: new))
@@ -242,7 +250,9 @@ final class ConstraintEnforcer: RowWatcher {
     private static let shownValueBytes = 200
 
     /// Whether `statementEnds` has work.
-    var hasChanges: Bool { !(uniqueRows.isEmpty && childRows.isEmpty && parentChanges.isEmpty && rowError == nil) }
+    var hasChanges: Bool {
+        !(uniqueRows.isEmpty && childRows.isEmpty && parentChanges.isEmpty && insertedParents.isEmpty && rowError == nil)
+    }
 
     /// Runs the actions and checks for the statement that has just ended. It must be called while changes are still captured.
     func statementEnds() throws(StoreError) {
@@ -281,7 +291,7 @@ final class ConstraintEnforcer: RowWatcher {
             guard try lookup(key).isOrphaned(.ofParent(change.old)) else { continue }
             try deferOrFail(key.rule, .stillReferenced, change.old, Self.stillReferenced)
         }
-        (uniqueRows, childRows) = ([], [])
+        (uniqueRows, childRows, insertedParents) = ([], [], [])
     }
 
     /// The indexed values of a row if another row has equal ones.
@@ -331,6 +341,7 @@ final class ConstraintEnforcer: RowWatcher {
             [.integer(Int64(rule))] + (try cachedRules.foreignKeys[rule].rule.searches?.parent.identity(of: values) ?? values)
         }
         for change in changes { if let new = change.new { taken[try identity(change.rule, new), default: 0] += 1 } }
+        for (rule, key) in insertedParents { taken[try identity(rule, key), default: 0] += 1 }
         for change in changes where !change.old.contains(.null) {
             let key = cachedRules.foreignKeys[change.rule]
             let (rule, child) = (key.rule, quoted(key.child.name))

@@ -34,10 +34,13 @@ struct ConstraintRules {
         let parentFields: [Field]
         let orphanQuery: String
         let parentCountQuery: String
+        /// Whether it references a locally unique key and has an ON UPDATE action.
+        let actsOnUniqueUpdate: Bool
 
         init(rule: ForeignKeyRule, child: Table, childFields: [Field], parentFields: [Field]) {
             (self.rule, self.child, self.childFields, self.parentFields) = (rule, child, childFields, parentFields)
             (orphanQuery, parentCountQuery) = (rule.orphanQuery(in: child), rule.parentCountQuery)
+            actsOnUniqueUpdate = rule.key.onUpdate != .noAction && !rule.referencesRealKey
         }
     }
 

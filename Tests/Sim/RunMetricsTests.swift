@@ -9,6 +9,7 @@ import Testing
 @Suite struct RunMetricsTests {
     private let actor = ActorID(high: 1, low: 1)
 
+    private func name(_ version: UInt64) -> ActorVersion { ActorVersion(actor, version) }
     private func at(_ milliseconds: Int) -> Instant { .zero + .milliseconds(milliseconds) }
 
     @Test("metrics: a node that was not up when something was written catches up, and has no latency")
@@ -16,10 +17,10 @@ import Testing
         var metrics = RunMetrics(nodes: 4)
         // Node 3 is down.
         metrics.acknowledged(ActorVersion(actor, 1), by: 0, at: at(1_000), others: 2)
-        #expect(metrics.applied(version: 1, of: 0, on: 1, at: at(1_010), upSince: .zero, quietSince: .zero) == .milliseconds(10))
+        #expect(metrics.applied(name(1), of: 0, on: 1, at: at(1_010), upSince: .zero, quietSince: .zero) == .milliseconds(10))
         #expect(metrics.coverage.count == 0)
-        #expect(metrics.applied(version: 1, of: 0, on: 2, at: at(1_020), upSince: .zero, quietSince: .zero) == .milliseconds(20))
-        #expect(metrics.applied(version: 1, of: 0, on: 3, at: at(9_000), upSince: at(8_000), quietSince: .zero) == nil)
+        #expect(metrics.applied(name(1), of: 0, on: 2, at: at(1_020), upSince: .zero, quietSince: .zero) == .milliseconds(20))
+        #expect(metrics.applied(name(1), of: 0, on: 3, at: at(9_000), upSince: at(8_000), quietSince: .zero) == nil)
         #expect(metrics.propagation.count == 2 && metrics.undisturbed.count == 2 && metrics.coverage.count == 1)
         #expect(metrics.propagation.maximumMilliseconds < 21)
     }
@@ -32,7 +33,7 @@ import Testing
         for writer in [0, 2] { metrics.acknowledged(ActorVersion(actor, 1), by: writer, at: at(1_000), others: 2) }
         metrics.caughtUp(2)
         for (writer, node, time) in [(0, 1, 1_010), (0, 2, 1_300), (2, 0, 1_400), (2, 1, 1_400)] {
-            _ = metrics.applied(version: 1, of: writer, on: node, at: at(time), upSince: .zero, quietSince: nil)
+            _ = metrics.applied(name(1), of: writer, on: node, at: at(time), upSince: .zero, quietSince: nil)
         }
         #expect(metrics.coverage.count == 2 && metrics.propagation.count == 4 && metrics.unready.count == 3)
         #expect(metrics.readyCoverage.count == 1 && metrics.readyCoverage.maximum == .milliseconds(10))
@@ -74,10 +75,10 @@ import Testing
         var metrics = RunMetrics(nodes: 4)
         for version in 1...2 as ClosedRange<UInt64> {
             metrics.acknowledged(ActorVersion(actor, version), by: 0, at: at(1_000), others: 3)
-            metrics.wants(3, of: version, by: 0)
+            metrics.wants(3, of: name(version), by: 0)
         }
-        metrics.confirmed(version: 1, by: 0, holders: 2, at: at(11_000))
-        metrics.confirmed(version: 2, by: 0, holders: 3, at: at(1_005))
+        metrics.confirmed(name(1), by: 0, holders: 2, at: at(11_000))
+        metrics.confirmed(name(2), by: 0, holders: 3, at: at(1_005))
         #expect(metrics.confirmation.count == 1 && metrics.confirmation.maximumMilliseconds < 6)
     }
 

@@ -299,6 +299,36 @@ def test_writes_that_never_arrive(workspace: Workspace) -> None:
     })
 
 
+def test_waits_that_never_end(workspace: Workspace) -> None:
+    """They count against the bounds on catch-ups, confirmations and subscriptions. A wiped writer does not hide its earlier writes."""
+    cut = {"kind": "partition", "sides": [["node:2"], ["rest"]], "at": "3s", "for": "forever"}
+    healed = cut | {"for": "13s"}
+    restart = {"kind": "crash", "select": "node:1", "at": "2s", "for": "500ms"}
+    writer = {"kind": "upsert", "table": "users", "rate": "10/s", "at": "node:0"}
+    confirmed = writer | {"at": "node:2", "confirm": 1}
+    subscriber = {"kind": "subscribe", "table": "users", "at": "node:2"}
+    wipe = {"kind": "wipe", "select": "node:0", "at": "6s", "for": "1s"}
+    around_wipe = [writer | {"to": "4s"}, writer | {"from": "12s", "rate": "30/s"}]
+
+    def bounded(metric: str, limit: int, workloads: list[Document], *faults: Document) -> Document:
+        return in_sqlite(users(*faults)) | {"run": {"duration": "24s", "warmup": "1s", "drain": "8s"}, "workload": workloads,
+                                            "check": [{"metric": metric, "at_most": limit}]}
+
+    check_verdicts(workspace, "sim run", {
+        "a catch-up that ends": ("passed", bounded("catch_up.max_ms", 4000, [writer], restart)),
+        "one that does not": ("failed", bounded("catch_up.max_ms", 4000, [writer], restart, cut | {"at": "7s"},
+                                                restart | {"select": "node:2", "at": "6s", "for": "2s"})),
+        "confirmed writes": ("passed", bounded("confirmation.p99_ms", 500, [confirmed])),
+        "unconfirmed writes": ("failed", bounded("confirmation.p99_ms", 500, [confirmed], cut)),
+        "a subscriber": ("passed", bounded("subscription.max_ms", 500, [writer, subscriber])),
+        "one beside the cut": ("passed", bounded("subscription.max_ms", 500, [writer, subscriber | {"at": "node:1"}], cut)),
+        "one that is cut off": ("none", bounded("subscription.max_ms", 500, [writer, subscriber], cut)),
+        "one that leaves at the heal": ("none", bounded("subscription.max_ms", 500, [writer, subscriber], healed)),
+        "one that stays": ("failed", bounded("subscription.max_ms", 500, [writer, subscriber | {"to": "end"}], healed)),
+        "a wiped writer": ("failed", bounded("propagation.max_ms", 12000, around_wipe, healed, wipe)),
+    })
+
+
 def test_writes_after_a_migration(workspace: Workspace) -> None:
     """An application that cannot write after its migration does not pass, unless a new release takes over."""
     old = {"kind": "sql", "rate": "10/s", "sql": "INSERT INTO users (id, email) VALUES ({id}, 'a')"}

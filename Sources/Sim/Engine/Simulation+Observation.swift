@@ -77,6 +77,7 @@ extension Simulation {
         marks.add(transport.network.marks)
         referee.marks = marks
         agents?.exemptDocumentedLosses()
+        referee.subscribers = subscribers.clients.map { ($0.subscriber, $0.delayed) }
         referee.finish(self)
         trust?.finish()
         oracle.check(losses: losses)

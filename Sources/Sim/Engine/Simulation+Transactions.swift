@@ -133,7 +133,7 @@ extension Simulation {
         referee.acknowledged.record(host: host.writer, actor: host.identity, version: version, rows: rows)
         referee.committed(ActorVersion(host.identity, version), by: host.index, at: clock.now)
         referee.metrics.lightBound.record(transport.network.latencyToFarthest(from: host.index))
-        subscribers.awaitEvents(version, writtenBy: hostOf[host.identity], at: host)
+        subscribers.awaitEvents(ActorVersion(host.identity, version), writtenBy: hostOf[host.identity], at: host)
         if let mutant {
             guard let chunks = injector.mutated(committed: outcome.chunks, by: mutant) else { return }
             deliver(.transactionCommitted(chunks), to: host)
@@ -143,7 +143,7 @@ extension Simulation {
         guard transaction.confirmations > 0 else { return }
         let request = ConfirmationRequest(
             number: version, version: version, wanted: .atLeast(transaction.confirmations), patience: Self.confirmationTimeout)
-        referee.metrics.wants(transaction.confirmations, of: version, by: host.index)
+        referee.metrics.wants(transaction.confirmations, of: ActorVersion(host.identity, version), by: host.index)
         deliver(.commanded(.confirm(request)), to: host)
     }
 }

@@ -358,7 +358,7 @@ public final class Simulation {
                 agents?.positions.observe(notice, at: host, in: self)
                 agents?.availability.observe(notice, at: host)
                 if !host.clients.isEmpty, case .versionApplied(let actor, let version) = notice {
-                    subscribers.awaitEvents(version, writtenBy: hostOf[actor], at: host)
+                    subscribers.awaitEvents(ActorVersion(actor, version), writtenBy: hostOf[actor], at: host)
                 }
             case .measure(let measurement): referee.measured(measurement, at: host, in: self)
             }

@@ -66,10 +66,10 @@ package struct RunMetrics {
     package var catchUpsUnfinished: UInt64 = 0
     package private(set) var detection = Histogram()
     package var witnesses = CrashDetection()
-    package private(set) var confirmation = Histogram()
+    package var confirmation = Histogram()
 
     /// The acknowledged versions of each node. A dictionary, because version numbers may jump. Iterated only in sorted order.
-    private var acknowledgements: [[UInt64: Acknowledged]]
+    private var acknowledgements: [[Key: Acknowledged]]
     private var crashedAt: [Instant?]
     /// For each node that is ready, `versionsAcknowledged` when it became so. Unlike a time, this orders simultaneous events.
     private var readyFrom: [UInt64?]
@@ -89,8 +89,17 @@ package struct RunMetrics {
     /// A write that has not reached every node that was up at its time.
     package typealias OpenWrite = (name: ActorVersion, origin: Int, at: Instant)
 
+    /// A node that loses its disk numbers its versions from 1 again, under a new actor ID. That is rare, so the hash leaves the ID out.
+    private struct Key: Hashable, Comparable {
+        let name: ActorVersion
+
+        init(_ name: ActorVersion) { self.name = name }
+
+        func hash(into hasher: inout Hasher) { hasher.combine(name.version) }
+        static func < (left: Key, right: Key) -> Bool { (left.name.version, left.name.actor) < (right.name.version, right.name.actor) }
+    }
+
     private struct Acknowledged {
-        let actor: ActorID
         let at: Instant
         /// The number of other nodes that were up at that time and do not have the version yet.
         var awaited: Int
@@ -100,6 +109,8 @@ package struct RunMetrics {
         let serial: UInt64
         /// The number of confirmations that its client requested.
         var wanted = 1
+        /// True from that request until it is met.
+        var isUnconfirmed = false
     }
 
     package init(nodes: Int) {
@@ -138,8 +149,8 @@ package struct RunMetrics {
 
     /// - Parameter others: the number of running nodes besides the writer.
     package mutating func acknowledged(_ name: ActorVersion, by node: Int, at now: Instant, others: Int) {
-        acknowledgements[node][name.version] = Acknowledged(
-            actor: name.actor, at: now, awaited: others, awaitedReady: readyFrom[node] == nil ? nil : readyNodes - 1,
+        acknowledgements[node][Key(name)] = Acknowledged(
+            at: now, awaited: others, awaitedReady: readyFrom[node] == nil ? nil : readyNodes - 1,
             serial: versionsAcknowledged)
         versionsAcknowledged += 1
     }
@@ -151,9 +162,9 @@ package struct RunMetrics {
     ///   - quietSince: when the last fault ended; nil while one is active.
     /// - Returns: the latency, or nil if the version does not count or was never acknowledged.
     package mutating func applied(
-        version: UInt64, of origin: Int, on node: Int, at now: Instant, upSince: Instant, quietSince: Instant?
+        _ name: ActorVersion, of origin: Int, on node: Int, at now: Instant, upSince: Instant, quietSince: Instant?
     ) -> Duration? {
-        guard let place = acknowledgements[origin].index(forKey: version) else { return nil }
+        guard let place = acknowledgements[origin].index(forKey: Key(name)) else { return nil }
         let start = acknowledgements[origin].values[place].at
         guard upSince <= start else { return nil }
         let latency = now - start
@@ -171,11 +182,16 @@ package struct RunMetrics {
         return latency
     }
 
-    package var openWrites: [OpenWrite] {
+    package var openWrites: [OpenWrite] { writes { $0.awaited > 0 } }
+
+    /// The writes that have fewer confirmations than their clients requested.
+    package var unconfirmedWrites: [OpenWrite] { writes(where: \.isUnconfirmed) }
+
+    private func writes(where isWanted: (Acknowledged) -> Bool) -> [OpenWrite] {
         acknowledgements.enumerated().flatMap { origin, writes in
-            writes.keys.sorted().compactMap { version -> OpenWrite? in
-                guard let write = writes[version], write.awaited > 0 else { return nil }
-                return (ActorVersion(write.actor, version), origin, write.at)
+            writes.keys.sorted().compactMap { key -> OpenWrite? in
+                guard let write = writes[key], isWanted(write) else { return nil }
+                return (key.name, origin, write.at)
             }
         }
     }
@@ -189,20 +205,22 @@ package struct RunMetrics {
     /// Records a write as if it had arrived when the wait for it ended. This is only for a copy of the metrics, after the run.
     package mutating func assumeApplied(_ write: Undelivered) {
         readyFrom[write.node] = write.readyFrom
-        _ = applied(
-            version: write.name.version, of: write.origin, on: write.node, at: write.end, upSince: write.start,
-            quietSince: write.quietSince)
+        _ = applied(write.name, of: write.origin, on: write.node, at: write.end, upSince: write.start, quietSince: write.quietSince)
     }
 
     /// When a version was acknowledged; nil when it never was.
-    package func acknowledgement(of version: UInt64, by node: Int) -> Instant? { acknowledgements[node][version]?.at }
+    package func acknowledgement(of name: ActorVersion, by node: Int) -> Instant? { acknowledgements[node][Key(name)]?.at }
 
     /// Records how many confirmations a client requested for a version.
-    package mutating func wants(_ holders: Int, of version: UInt64, by node: Int) { acknowledgements[node][version]?.wanted = holders }
+    package mutating func wants(_ holders: Int, of name: ActorVersion, by node: Int) {
+        acknowledgements[node][Key(name)]?.wanted = holders
+        acknowledgements[node][Key(name)]?.isUnconfirmed = true
+    }
 
     /// Records the end of a wait for confirmations. It counts only if the requested number of nodes confirmed.
-    package mutating func confirmed(version: UInt64, by node: Int, holders: Int, at now: Instant) {
-        guard let known = acknowledgements[node][version], holders >= known.wanted else { return }
+    package mutating func confirmed(_ name: ActorVersion, by node: Int, holders: Int, at now: Instant) {
+        guard let known = acknowledgements[node][Key(name)], holders >= known.wanted else { return }
+        acknowledgements[node][Key(name)]?.isUnconfirmed = false
         confirmation.record(now - known.at)
     }
 

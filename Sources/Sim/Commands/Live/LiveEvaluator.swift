@@ -215,7 +215,7 @@ package final class LiveEvaluator: ClusterView {
             }
         }
         if case .commanded(.confirm(let request)) = step.event, case .atLeast(let count) = request.wanted {
-            referee.metrics.wants(count, of: request.version, by: process.node)
+            referee.metrics.wants(count, of: ActorVersion(process.actor, request.version), by: process.node)
         }
         var delay = Duration.zero
         if now >= .zero {
@@ -251,7 +251,7 @@ package final class LiveEvaluator: ClusterView {
         referee.noticed(notice, at: agent, in: self)
         if case .memberUp(let peer) = notice, firstPeers[agent.identity] == nil { firstPeers[agent.identity] = peer.actor }
         guard referee.metrics.propagation.count > all, case .versionApplied(let actor, let version) = notice, let origin = agentOf[actor],
-            let start = referee.metrics.acknowledgement(of: version, by: origin)
+            let start = referee.metrics.acknowledgement(of: ActorVersion(actor, version), by: origin)
         else { return }
         let latency = max(.zero, now - start - delay)
         correctedByInterval[min(correctedByInterval.count - 1, Int(start.nanoseconds / recorder.interval))].record(latency)

@@ -12,8 +12,8 @@ package struct CheckTracker {
         let condition: Condition?
         /// For a metric with a condition, the latencies that match it.
         var latencies = Histogram()
-        /// For a latency, its least possible value if the writes that never arrived count, and the one that has waited longest.
-        var undelivered: (value: Double, example: String)?
+        /// For a latency, its least possible value if the waits that never ended count, and the longest of them.
+        var unfinished: (value: Double, example: String)?
         /// For `eventually`, the period in which the goal must be reached. Nil if the fault it refers to does not fire in this run.
         var window: ClosedRange<Instant>?
         var goal: GoalTracker?
@@ -45,8 +45,8 @@ package struct CheckTracker {
     /// The checks that have a condition, with the occasion they apply to.
     private var conditional: [(check: Int, occasion: Check.Occasion)] = []
     private var conditionalLatencies: [Int] = []
-    /// The checks that set an upper bound on the time in which writes reach other nodes.
-    private(set) var latencyBounds: [Int] = []
+    /// The checks that set an upper bound on a latency.
+    private(set) var latencyBounds: [(check: Int, latency: LatencyFamily)] = []
     /// The time of the first violation, if any.
     package private(set) var firstViolation: Instant?
 
@@ -63,8 +63,8 @@ package struct CheckTracker {
                 case .always, .eventually, .only: break
                 }
             }
-            if case .metric(let name, _?, _) = check, name.hasSuffix("_ms"), name.hasPrefix("propagation.") || name.hasPrefix("coverage.") {
-                latencyBounds.append(index)
+            if case .metric(let name, _?, _) = check, name.hasSuffix("_ms"), let latency = LatencyFamily(metric: name) {
+                latencyBounds.append((index, latency))
             }
             if case .eventually(_, let after, let within) = check {
                 if let begin = faults.time(of: after).map({ max(.zero, $0) }) {
@@ -110,17 +110,13 @@ package struct CheckTracker {
 
     package mutating func measured(_ latency: Duration, inCheck check: Int) { entries[check].latencies.record(latency) }
 
-    /// - Parameter metrics: those of the run, with all undelivered writes as samples.
-    mutating func include(undelivered writes: [RunMetrics.Undelivered], inCheck check: Int, metrics: RunMetrics) {
-        guard case .metric(let name, _, _) = entries[check].check, let longest = writes.max(by: { $0.end - $0.start < $1.end - $1.start })
-        else { return }
+    /// - Parameter metrics: those of the run, with all unfinished waits as samples.
+    mutating func include(_ waits: [UnfinishedWait], inCheck check: Int, metrics: RunMetrics) {
+        guard case .metric(let name, _, _) = entries[check].check, let longest = waits.max(by: { $0.length < $1.length }) else { return }
         var latencies = entries[check].latencies
-        for write in writes { latencies.record(write.end - write.start) }
+        for wait in waits { latencies.record(wait.length) }
         let whole = ReportMetrics.all.first { $0.name == name }.flatMap { SimulationReport.Metric($0, of: metrics) }
-        entries[check].undelivered = (
-            entries[check].condition == nil ? whole?.value ?? 0 : Self.value(of: name, latencies),
-            "node:\(longest.node) still lacked at \(longest.end) what node:\(longest.origin) wrote at \(longest.start)"
-        )
+        entries[check].unfinished = (entries[check].condition == nil ? whole?.value ?? 0 : Self.value(of: name, latencies), longest.text)
     }
 
     package mutating func occurred(_ occasion: Check.Occasion, at now: Instant, _ detail: @autoclosure () -> String) {
@@ -296,11 +292,15 @@ package struct CheckTracker {
                     result.detail = result.valid ? "not evaluated: nothing was measured" : "nothing was measured: \(result.detail)"
                     result.facts = result.valid ? nil : FailureFacts(result.detail)
                 }
-                if result.valid, let (least, example) = entry.undelivered,
+                if result.valid, let (least, example) = entry.unfinished,
                     case (false, let excess, _) = MetricBound.evaluate(least, atMost: atMost, atLeast: nil)
                 {
+                    result.detail = "\(excess), counting the waits that never ended: \(example)"
+                    // It is unknown whether those writes would have changed a subscriber's result.
+                    if LatencyFamily(metric: name) == .subscription {
+                        return .missing(entry.name, result.detail, remedy: "let all faults end, and give the subscribers to = \"end\"")
+                    }
                     (result.valid, result.isJudged) = (false, true)
-                    result.detail = "\(excess), counting the writes that never arrived: \(example)"
                     result.facts = FailureFacts(result.detail, exceedsUpperBound: true)
                 }
                 guard result.valid else { break }

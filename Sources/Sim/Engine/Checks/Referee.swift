@@ -32,6 +32,8 @@ package final class Referee {
     /// The writes that processes lacked when they ended, and when each node's processes ended. Kept only for bounds on latencies.
     var undelivered: [RunMetrics.Undelivered] = []
     var stops: [(node: Int, at: Instant)] = []
+    /// At the end, each simulated subscriber, and the times of the writes whose events its node had no chance to send.
+    var subscribers: [(subscriber: Subscriber, delayed: [Instant])] = []
     /// The nodes that are up. Never iterated.
     private var live: Set<Int> = []
     /// Heals and restarts that the cluster has not recovered from yet.
@@ -241,7 +243,7 @@ package final class Referee {
     /// Checks that every node that confirmed a version has it.
     private func confirmed<Cluster: ClusterView>(_ confirmation: ConfirmedVersion, to node: Cluster.Observed, in cluster: Cluster) {
         let now = cluster.now
-        metrics.confirmed(version: confirmation.version, by: node.index, holders: confirmation.holders.count, at: now)
+        metrics.confirmed(ActorVersion(node.identity, confirmation.version), by: node.index, holders: confirmation.holders.count, at: now)
         guard checks.watches(.confirmedIsHeld), confirmation.version > 0 else { return }
         for actor in confirmation.holders {
             // Either a host or its clone may have confirmed, and the two have different versions.
@@ -274,7 +276,8 @@ package final class Referee {
     private func applied<Cluster: ClusterView>(_ version: UInt64, of actor: ActorID, at node: Cluster.Observed, in cluster: Cluster) {
         guard let origin = cluster.node(of: actor) else { return }
         let now = cluster.now
-        let applied = metrics.applied(version: version, of: origin, on: node.index, at: now, upSince: node.upSince, quietSince: quietSince)
+        let applied = metrics.applied(
+            ActorVersion(actor, version), of: origin, on: node.index, at: now, upSince: node.upSince, quietSince: quietSince)
         guard let latency = applied else { return }
         recorder?.applied(after: latency, at: now)
         guard checks.hasConditions else { return }

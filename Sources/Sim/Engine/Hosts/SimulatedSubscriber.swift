@@ -25,6 +25,8 @@ final class SimulatedSubscriber: SubscriptionSink, @unchecked Sendable {
     /// The acknowledgement times of writes that reached its node but not yet the client, and its last change ID before them.
     var awaited: [Instant] = []
     var lastTimedChange: UInt64 = 0
+    /// The same for the writes that arrived while it could not take events, or only after it had left.
+    var delayed: [Instant] = []
 
     init(_ subscriber: Subscriber) { self.subscriber = subscriber }
 

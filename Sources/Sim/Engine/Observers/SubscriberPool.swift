@@ -68,11 +68,15 @@ final class SubscriberPool {
 
     /// Starts the latency measurement for a version that became visible on a host. As for propagation, writes from before the process
     /// started do not count.
-    func awaitEvents(_ version: UInt64, writtenBy writer: @autoclosure () -> Int?, at host: SimulatedHost) {
-        guard !host.clients.isEmpty, let writer = writer(), let start = referee.metrics.acknowledgement(of: version, by: writer),
+    func awaitEvents(_ name: ActorVersion, writtenBy writer: @autoclosure () -> Int?, at host: SimulatedHost) {
+        guard !host.clients.isEmpty, let writer = writer(), let start = referee.metrics.acknowledgement(of: name, by: writer),
             host.upSince <= start
         else { return }
-        for client in host.clients where client.id != nil && clock.now < client.subscriber.to { client.awaited.append(start) }
+        for client in host.clients where client.id != nil && start < client.subscriber.to {
+            let hasLeft = clock.now >= client.subscriber.to
+            if !hasLeft { client.awaited.append(start) }
+            if hasLeft || client.isBehind || client.awayBy > 0 { client.delayed.append(start) }
+        }
     }
 
     /// Records the latencies of the awaited writes once the client is up to date. Writes that produced no event do not count.
@@ -82,6 +86,7 @@ final class SubscriberPool {
             for start in client.awaited { referee.metrics.subscription.record(clock.now - start) }
         }
         client.awaited.removeAll(keepingCapacity: true)
+        client.delayed.removeAll()
         client.lastTimedChange = client.result.lastChange
     }
 

@@ -61,7 +61,9 @@ import Testing
     /// Tests/Released has what three agents of each release recorded, the second of them until it was killed.
     @Test(
         "recording replay: what agents of a released build recorded has the same effects, or is refused by the name of its format",
-        arguments: [("4660e67", 2), ("f7fdc83", 7), ("ffa9591c", 16), ("c1130ce5", 18), ("ab1d7fcf", 21), ("b6794d96", 22)])
+        arguments: [
+            ("4660e67", 2), ("f7fdc83", 7), ("ffa9591c", 16), ("c1130ce5", 18), ("ab1d7fcf", 21), ("b6794d96", 22), ("711884df", 23),
+        ])
     func released(release: String, format: UInt8) throws {
         let folder = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../Released/\(release)/events")
         let report = try RecordingReplay(path: folder.path).compare()

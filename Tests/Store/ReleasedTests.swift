@@ -9,7 +9,7 @@ import Testing
 
 @Suite struct ReleasedTests {
     /// The folders of Tests/Released.
-    static let releases = ["4660e67", "f7fdc83", "ffa9591c", "c1130ce5", "ab1d7fcf", "b6794d96"]
+    static let releases = ["4660e67", "f7fdc83", "ffa9591c", "c1130ce5", "ab1d7fcf", "b6794d96", "711884df"]
 
     /// A copy of what a release left, and the rows that it held.
     private final class Files {

@@ -102,8 +102,12 @@ package actor ContainerWatcher {
         return all.sorted { $0.key < $1.key }.map { Symptom(.other, $0.value, about: "container \($0.key)") }
     }
 
+    /// If this is inlined into an async loop, Swift 6.3 can lock with the ID of the thread that ran before a suspension, and then crashes.
+    @inline(never)
+    private func withFindings<Value: Sendable>(_ body: (inout Findings) -> Value) -> Value { findings.withLock { body(&$0) } }
+
     private func recordFailure(_ change: (inout Findings) -> Void) {
-        findings.withLock {
+        withFindings {
             $0.status.errors += 1
             change(&$0)
         }
@@ -128,9 +132,9 @@ package actor ContainerWatcher {
         let running = try await engine.list()
         guard running.count <= Limits.containers else { throw ContainerError("more than \(Limits.containers) containers are running") }
         let known = Set(await reconciler.containers)
-        let (all, hasRecovered) = (known.union(running), findings.withLock { $0.listError != nil })
+        let (all, hasRecovered) = (known.union(running), withFindings { $0.listError != nil })
         ignored.formIntersection(running)
-        findings.withLock { found in
+        withFindings { found in
             (found.status.isEngineUp, found.listError) = (true, nil)
             if hasRecovered { found.streamError = nil }
             for id in found.readProblems.keys.sorted() where !all.contains(id) { found.readProblems[id] = nil }
@@ -154,7 +158,7 @@ package actor ContainerWatcher {
         repeat {
             do throws(ContainerError) {
                 let nextLine = try await engine.events()
-                findings.withLock { $0.streamError = nil }
+                withFindings { $0.streamError = nil }
                 // Anything may have happened while there was no stream.
                 listingDue.complete(true)
                 await readKnownContainers()
@@ -168,7 +172,7 @@ package actor ContainerWatcher {
     }
 
     private func handle(_ event: ContainerEvent) async {
-        findings.withLock { $0.status.events += 1 }
+        withFindings { $0.status.events += 1 }
         guard !ignored.contains(event.id) else { return }
         await reconciler.note(event)
         if event.isEnd, await reconciler.knows(event.id) {
@@ -223,7 +227,7 @@ package actor ContainerWatcher {
             await reconciler.update(id, to: isIgnored ? nil : container)
             // The reconciler forgets a container at the first update after its last service is gone.
             if isIgnored, ignored.count < Limits.containers, await !reconciler.knows(id) { ignored.insert(id) }
-            findings.withLock { $0.readProblems[id] = nil }
+            withFindings { $0.readProblems[id] = nil }
         } catch {
             let last = await reconciler.lastState(of: id)
             let problem = "cannot inspect the container \(last?.name ?? id): \(error). It keeps its last state: see the engine's log"

@@ -70,6 +70,24 @@ import Testing
         #expect(copied.count == rows)
     }
 
+    @Test("waiting updates: a clone forgets them with the versions of its previous identity, and fetches them again")
+    func forgotten() throws {
+        let (writer, reader) = try stores("forgotten")
+        _ = try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        reader.take(try writer.run("UPDATE svc SET port = 81").chunks)
+        #expect(reader.waitingUpdates == 1)
+        let site = try #require(reader.replica.sites.actors.firstIndex(of: writer.actor))
+        try reader.write(changesMemory: true) { () throws(StoreError) in
+            try VersionReissuer(replica: reader.replica).forgetVersions(of: Int64(site), above: 0)
+        }
+        try reader.reloadMemory()
+        #expect(reader.waitingUpdates == 0)
+        try reader.expectSound()
+
+        try sync(reader, from: writer)
+        #expect(try reader.text(Self.view) == ["a:81"])
+    }
+
     @Test("waiting updates: they wait as long as their insert is deferred (come by sync)", arguments: [false, true])
     func rollout(comesBySync: Bool) throws {
         let (writer, reader) = try stores("rollout-\(comesBySync)", writer: Self.wide)

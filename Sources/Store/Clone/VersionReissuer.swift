@@ -59,7 +59,7 @@ struct VersionReissuer {
         }
         try connection.execute("DELETE FROM __patina_ledger WHERE site = \(site) AND first > \(floor)")
         try connection.execute("UPDATE __patina_ledger SET last = \(floor) WHERE site = \(site) AND last > \(floor)")
-        for table in ["__patina_chunks", "__patina_waiting"] {
+        for table in ["__patina_chunks", "__patina_waiting", "__patina_held_rows"] {
             try connection.execute("DELETE FROM \(table) WHERE site = \(site) AND version > \(floor)")
         }
         try connection.execute(

@@ -104,7 +104,10 @@ final class SerialChecker {
                 try process.rows(of: Statement(sql))
             }
             guard found.tables == expected.tables else { return differs("the tables", found.tables, expected.tables, mark: nil) }
+            let doubtfulWrites = doubtful.count { if case .write = $0 { true } else { false } }
             for mark in Set(found.marks + expected.marks).sorted() where !doubtful.contains(.write(mark: mark)) {
+                // An update creates its row without the mark if the insert was lost, so each lost write explains one such row.
+                if mark == SerialOracle.Content.unmarked, expected[mark].isEmpty, found[mark].count <= doubtfulWrites { continue }
                 findings.outcome.serialRows += 1
                 if found[mark] != expected[mark] { differs("for k = \(mark) the rows", found[mark], expected[mark], mark: mark) }
             }

@@ -18,6 +18,9 @@ struct SerialOracle {
 
     /// The tables of a database, without their generated keys.
     struct Content {
+        /// Stands for the mark of the rows that have none.
+        static let unmarked = -1
+
         /// Each table with its columns, in sorted order.
         private(set) var tables: [String] = []
         /// By mark.
@@ -28,7 +31,7 @@ struct SerialOracle {
                 let columns = all.filter { $0 != "id" && $0 != "k" }.sorted()
                 self.tables.append("\(name) (\(columns.joined(separator: ", ")))")
                 for row in try query("SELECT \((["k"] + columns.map(quoted)).joined(separator: ", ")) FROM \(quoted(name))") {
-                    let mark = if case .integer(let mark) = row[0] { Int(mark) } else { -1 }
+                    let mark = if case .integer(let mark) = row[0] { Int(mark) } else { Self.unmarked }
                     rows[mark, default: []].append("\(name) (\(row.dropFirst().map(\.readableLiteral).joined(separator: ", ")))")
                 }
             }

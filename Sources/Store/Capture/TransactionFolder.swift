@@ -133,7 +133,7 @@ struct TransactionFolder {
 
     private mutating func insert(_ row: Int, rowid: Int64, values: Range<Int>) {
         let table = tables[result.rows[row].table]
-        // A built-in table has the same columns everywhere, so its inserts never lack one.
+        // The inserts of a built-in table lack a column only if a migration has added one. They then wait like updates.
         let isUnclear = marksUnclearInserts && table.isStamped && !BuiltInTableNames.all.contains(table.name)
         createRow(row, rowid: rowid, alwaysWithSentinel: isUnclear || marksInsertions && table.marksInsertions)
         let count = table.columns.count

@@ -65,7 +65,7 @@ package struct WriteProfile: Hashable, Sendable {
         }
     }
 
-    /// An insert gives every cell its first version. In built-in tables, versions may be timestamps, and inserts then look like updates.
+    /// An insert gives every cell its first version. Where versions are timestamps, it has a sentinel.
     private static func operation(of row: RowChange) -> Operation {
         if row.causalLength & 1 == 0 { return .delete }
         return row.sentinel != nil || row.cells.allSatisfy { $0.columnVersion == 1 } ? .insert : .update

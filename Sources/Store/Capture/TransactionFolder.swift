@@ -133,8 +133,8 @@ struct TransactionFolder {
 
     private mutating func insert(_ row: Int, rowid: Int64, values: Range<Int>) {
         let table = tables[result.rows[row].table]
-        // The inserts of a built-in table lack a column only if a migration has added one. They then wait like updates.
-        let isUnclear = marksUnclearInserts && table.isStamped && !BuiltInTableNames.all.contains(table.name)
+        // Stamps replace column versions, so those cannot tell an insert from an update.
+        let isUnclear = marksUnclearInserts && table.isStamped
         createRow(row, rowid: rowid, alwaysWithSentinel: isUnclear || marksInsertions && table.marksInsertions)
         let count = table.columns.count
         let sequence = result.nextSequence

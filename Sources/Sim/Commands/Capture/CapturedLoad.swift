@@ -76,10 +76,6 @@ struct CapturedLoad {
             guesses.append("Without the shared schema, services and keys are written like ordinary tables.")
         }
         if streams.isEmpty { guesses.append("The cluster wrote nothing during the window, so there is no [[workload]].") }
-        let latest = observation.latestWriteWins.filter { name in
-            BuiltInTableNames.all.contains(name) && streams.contains { shapes[$0.table] != nil && $0.table == name }
-        }
-        if !latest.isEmpty { guesses.append("Inserts count as updates in \(Figure.list(latest)).") }
     }
 
     private mutating func findStreams(_ observation: ClusterObservation) {

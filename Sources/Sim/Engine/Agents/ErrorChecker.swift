@@ -45,8 +45,8 @@ final class ErrorChecker {
     /// The last time at which a fault could cause an error at a host.
     private func lastCause(at host: SimulatedHost) -> Instant {
         let own = history[host]
-        // Readiness needs only the peers that run. An answer may also depend on those that do not.
-        let peers = hosts.filter { $0 !== host && !$0.isRemoved && (host.isReady || $0.isUp) }
+        // Readiness needs only the peers that run. An answer may also depend on those that do not, until their removal has spread.
+        let peers = hosts.filter { $0 !== host && !history.isPast(history[$0].memberAt) && (host.isReady || $0.isUp) }
         let ofPeers = peers.map { max(history.runsSince($0), history.inTouchSince(host, $0)) }.max() ?? (hosts.count > 1 ? now : .zero)
         return max(ofPeers, history.runsSince(host), own.holdsTablesAt, history.latest(\.thinLinkAt), hosts.map(\.upSince).max() ?? now)
     }

@@ -41,6 +41,8 @@ final class FaultHistory {
         /// When the process ended that began to leave then. Later ones may have failed to start.
         var stoppedAt = Instant.distantPast
         var isLeaving = false
+        /// It had not been removed.
+        var memberAt = Instant.distantPast
         /// An operator had it forgotten.
         var forgottenAt = Instant.distantPast
         /// When its last two processes started, the earlier one first.
@@ -224,6 +226,7 @@ final class FaultHistory {
         let hasRollout = machines.contains { $0.schemaChange != machines[0].schemaChange }
         for machine in machines {
             let index = machine.index
+            if !machine.isRemoved { hosts[index].memberAt = now }
             if machine.isRemoved || hasClone(machine) { hosts[index].trouble.extend(to: now) }
             if machine.isStalled { hosts[index].trouble.extend(to: now, longestBackoff: Self.catchUpTime) }
             if !machine.diskFaults.isEmpty { hosts[index].faultyDisk.extend(to: now) }

@@ -110,11 +110,13 @@ def test_dump(workspace: Workspace) -> None:
 
 
 def test_first_verdict(workspace: Workspace) -> None:
-    """The starter writes every table and passes. With its partition, it finds the writes that the newest migration strands."""
+    """The starter writes every table, and names the workload that the newest migration breaks. Its partition finds stranded writes."""
     write(workspace, "migrations", {"V1__tables.sql": APPLICATION, "V2__drop.sql": "ALTER TABLE domains DROP price"})
     write(workspace, "migrations", {"R__views.sql": "CREATE OR REPLACE VIEW states AS SELECT state FROM domains"})
     check_equal(sim(workspace, "new", "migrations").stderr, "", "the warnings")
-    printed = sim(workspace, "run", "scenario.toml", "--out", "run").stdout
+    printed = sim(workspace, "run", "scenario.toml", expect=2).stdout
+    check(re.search(r"write-domains\s+was\s+rejected", printed), printed)
+    printed = sim(workspace, "run", "scenario.toml", "--set", "workload.write-domains.to=migration.start", "--out", "run").stdout
     check_equal(re.findall(r"workload.write-(\w+): [1-9]", printed), ["Tenant", "domains", "log"], "the tables written")
     file = workspace.directory / "scenario.toml"
     blocks = r'(?m)^# (\[\[fault\]\]\n# kind = "partition"|\[\[check\]\])\n(# .*\n)+'

@@ -330,20 +330,32 @@ def test_waits_that_never_end(workspace: Workspace) -> None:
 
 
 def test_writes_after_a_migration(workspace: Workspace) -> None:
-    """An application that cannot write after its migration does not pass, unless a new release takes over."""
+    """A migration that breaks one workload does not pass, whatever the others do, and whatever nodes without the migration accept."""
     old = {"kind": "sql", "rate": "10/s", "sql": "INSERT INTO users (id, email) VALUES ({id}, 'a')"}
     new = {"kind": "sql", "rate": "10/s", "from": "5s", "sql": "INSERT INTO users (id) VALUES ({id})"}
     drop = "ALTER TABLE users DROP email"
     required = "ALTER TABLE users ADD x int NOT NULL DEFAULT 1; ALTER TABLE users ALTER x DROP DEFAULT"
+    purge = old | {"sql": "DELETE FROM users WHERE id = (SELECT min(id) FROM users)", "rate": "3/s"}
+    sometimes = old | {"read": "SELECT 1 WHERE {key} % 2 = 0"}
+    duplicates = old | {"sql": "INSERT INTO users (id) VALUES (CASE WHEN {key} % 2 = 0 THEN 0 ELSE {id} END)"}
+    cut = {"kind": "partition", "sides": [["node:2"], ["rest"]], "at": "2s"}
 
-    def migrated(sql: str, *workloads: Document) -> Document:
-        run_times = {"duration": "12s", "warmup": "1s", "drain": "4s"}
-        return users(ddl("node:0", "3s", sql) | {"id": "change"}) | {"run": run_times, "workload": list(workloads)}
+    def migrated(sql: str, *workloads: Document, faults: Iterable[Document] = ()) -> Document:
+        scenario = users(ddl("node:0", "3s", sql) | {"id": "change"}, *faults)
+        scenario["check"] = [{"always": "queues-bounded"}]
+        return scenario | {"run": {"duration": "14s", "warmup": "1s", "drain": "4s"}, "workload": list(workloads)}
 
     check_verdicts(workspace, "sim run", {
         "a dropped column": ("none", migrated(drop, old)),
         "a required column": ("none", migrated(required, old)),
-        "a new release": ("passed", migrated(drop, old, new)),
+        "beside a delete": ("none", migrated(drop, old, purge)),
+        "beside a new release": ("none", migrated(drop, old, new)),
+        "a query": ("none", migrated(drop, new | {"from": "1s"}, old | {"sql": "SELECT email FROM users"})),
+        "a client that sometimes writes nothing": ("none", migrated(drop, sometimes)),
+        "a node that learns of it late": ("none", migrated(required, old, faults=[cut])),
+        "a node that never learns of it": ("none", migrated(required, old, faults=[cut | {"for": "forever"}])),
+        "some rejections": ("passed", migrated(drop, duplicates)),
+        "a new release that takes over": ("passed", migrated(drop, old | {"to": "change.start"}, new)),
         "a release that stops first": ("passed", migrated(drop, old | {"to": "change.start"})),
     })
 

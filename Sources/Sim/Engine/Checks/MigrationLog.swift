@@ -20,15 +20,32 @@ package struct MigrationLog {
 
     /// In the order in which they ended.
     private var runs: [(firing: Int, node: Int, outcome: Outcome, time: Instant)] = []
+    /// For each committed version, when it first arrived at each node. Never iterated.
+    private var arrivals: [ActorVersion: [Int: Instant]] = [:]
+    /// What each running node has at the end. Never iterated.
+    var finalLedgers: [Int: VersionLedger] = [:]
 
     package mutating func record(_ outcome: Outcome, of firing: Int, at node: Int, now: Instant) {
         runs.append((firing, node, outcome, now))
+        if case .committed(let name?) = outcome { arrivals[name] = [node: now] }
     }
 
-    func lastCommit(ofFault fault: Int, _ plan: FaultPlan) -> Instant? {
-        runs.last { run in
-            if case .committed = run.outcome { plan.occurrences[run.firing].fault == fault } else { false }
-        }?.time
+    mutating func applied(_ name: ActorVersion, at node: Int, now: Instant) {
+        guard let known = arrivals[name], known[node] == nil else { return }
+        arrivals[name]?[node] = now
+    }
+
+    /// The nodes that the last commit of a fault has reached, and when. The time of the commit stands for an arrival that was not seen.
+    func reach(ofFault fault: Int, among nodes: Int, _ plan: FaultPlan) -> [(node: Int, time: Instant)] {
+        for run in runs.reversed() where plan.occurrences[run.firing].fault == fault {
+            guard case .committed(let version) = run.outcome else { continue }
+            return (0..<nodes).compactMap { node -> (node: Int, time: Instant)? in
+                guard let name = version else { return (node, run.time) }
+                if let time = arrivals[name]?[node] { return (node, time) }
+                return finalLedgers[node]?.isComplete(name.actor, name.version) == false ? nil : (node, run.time)
+            }
+        }
+        return []
     }
 
     /// An error on any node fails the migration. Otherwise it needs one firing that all of its nodes have run.

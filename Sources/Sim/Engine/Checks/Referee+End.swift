@@ -9,6 +9,7 @@ extension Referee {
         poll(cluster)
         metrics.catchUpsUnfinished = UInt64(catchUps.count)
         for node in cluster.observed { checkState(of: node, in: cluster) }
+        if scenario.testsApplication { for node in cluster.observed { migrations.finalLedgers[node.index] = node.ledger } }
         checkAcknowledgedWrites(cluster)
         checkUnseenWrites(cluster)
         checkLatencyBounds(cluster)

@@ -5,8 +5,8 @@ import PatinaStore
 
 /// Decides whether the faults and migrations of a scenario have happened as it describes them.
 extension Referee {
-    /// For this long after a migration's commit, other nodes may still accept the writes that it breaks.
-    private static let migrationSpread = Duration.seconds(1)
+    /// For this long after a migration has reached a node, the node may still accept the writes that it breaks.
+    private static let migrationDelay = Duration.seconds(1)
 
     private var accounts: [FaultSummary] { faults.accounts(of: scenario, marks: marks) }
 
@@ -106,11 +106,12 @@ extension Referee {
                 {
                     let remedy = "run it later (the warmup ends at \(warmup)), or give the workloads from = \"\(fault.id).start + 1s\""
                     lacks("the migration \(fault.id) ran before \(table) was written", remedy)
-                } else if scenario.testsApplication, let commit = migrations.lastCommit(ofFault: index, self.faults),
-                    let rejection = workloads.onlyRejections(after: commit + Self.migrationSpread)
-                {
-                    let remedy = "add a workload that fits the new schema, or end the old ones with to = \"\(fault.id).start\""
-                    lacks("all writes were rejected after the migration \(fault.id) (\(rejection))", remedy)
+                } else if scenario.testsApplication {
+                    let reach = migrations.reach(ofFault: index, among: scenario.topology.nodes, self.faults)
+                    for (label, message) in workloads.onlyRejected(after: reach.map { ($0.node, $0.time + Self.migrationDelay) }) {
+                        let remedy = "make the workload fit the new schema, or end it with to = \"\(fault.id).start\""
+                        lacks("\(label) was rejected after the migration \(fault.id), and never succeeded again (\(message))", remedy)
+                    }
                 }
             } else if account.isIdle || account.firings == 0 {
                 lacks("\(fault.id) had no effect: \(reason)", "correct the fault's time or nodes")

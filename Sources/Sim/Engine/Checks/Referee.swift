@@ -173,6 +173,7 @@ package final class Referee {
                 checks.violated(.noDuplicateApply, at: now, "node:\(node.index) applied version \(version) of \(origin) twice")
             }
             if !paused.isEmpty, paused.holds(ActorVersion(origin, version)) { metrics.mergedWhilePaused += 1 }
+            migrations.applied(ActorVersion(origin, version), at: node.index, now: now)
             applied(version, of: origin, at: node, in: cluster)
         case .memberDown(let record):
             if checks.watches(.noResurrection) {

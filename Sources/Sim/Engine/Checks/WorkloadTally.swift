@@ -17,9 +17,9 @@ package struct WorkloadTally: Sendable {
         var executions: [Instant] = []
         var firstChange: Instant?
         var lastRefusal: String?
-        /// When the last transaction was due that completed, and the last one that a retry would not have helped.
-        var lastCompletion = Instant.distantPast
-        var lastRejection: (due: Instant, message: String)?
+        /// By node, when the last transaction was due that succeeded, and the last one that a retry would not have helped. Never iterated.
+        var lastSuccess: [Int: Instant] = [:]
+        var lastRejection: [Int: (due: Instant, message: String)] = [:]
 
         var completed: Int { changed + unchanged }
 
@@ -56,16 +56,18 @@ package struct WorkloadTally: Sendable {
     package mutating func done(_ transaction: PlannedTransaction, changed: Bool) {
         guard let index = transaction.workload else { return }
         if changed { counts[index].changed += 1 } else { counts[index].unchanged += 1 }
-        counts[index].lastCompletion = max(counts[index].lastCompletion, transaction.due)
         if changed, counts[index].firstChange == nil { counts[index].firstChange = transaction.due }
-        if testsApplication { counts[index].executions.append(transaction.due) }
+        guard testsApplication else { return }
+        counts[index].executions.append(transaction.due)
+        // A write that changed nothing has met no constraint, and its client may not have sent it at all.
+        if changed || !counts[index].writes { counts[index].lastSuccess[transaction.node] = transaction.due }
     }
 
     /// Constraint violations are expected, and so is whatever a generated transaction meets after a migration.
     package mutating func refused(_ transaction: PlannedTransaction, at now: Instant, _ failure: SQLFailure) {
         guard let index = transaction.workload else { return }
         counts[index].lastRefusal = failure.message
-        if failure.kind != .temporary { counts[index].lastRejection = (transaction.due, failure.message) }
+        if failure.kind != .temporary { counts[index].lastRejection[transaction.node] = (transaction.due, failure.message) }
         switch failure.kind {
         case .constraint:
             counts[index].constrained += 1
@@ -101,14 +103,19 @@ package struct WorkloadTally: Sendable {
         }
     }
 
-    /// Describes a rejection of a repeating write after `time`, if no write to the application's tables has completed since then.
-    func onlyRejections(after time: Instant) -> String? {
-        let writers = counts.indices.filter { scenario.workloads[$0].requests == nil && (counts[$0].writes || counts[$0].changed > 0) }
-        guard writers.allSatisfy({ counts[$0].lastCompletion <= time }) else { return nil }
-        for index in scenario.repeatingWriters where writers.contains(index) {
-            if let (due, message) = counts[index].lastRejection, due > time { return "\(scenario.label(ofWorkload: index)): \(message)" }
+    /// The repeating workloads that were rejected after a time and have not succeeded since, each with the message of a rejection.
+    ///
+    /// - Parameter times: the time for each node that counts.
+    func onlyRejected(after times: [(node: Int, time: Instant)]) -> [(label: String, message: String)] {
+        counts.enumerated().compactMap { index, each -> (label: String, message: String)? in
+            guard scenario.workloads[index].own?.isOnce != true else { return nil }
+            var message: String?
+            for (node, time) in times {
+                if let success = each.lastSuccess[node], success > time { return nil }
+                if let rejection = each.lastRejection[node], rejection.due > time { message = message ?? rejection.message }
+            }
+            return message.map { (scenario.label(ofWorkload: index), $0) }
         }
-        return nil
     }
 
     package var writes: SimulationReport.WriteCounts {

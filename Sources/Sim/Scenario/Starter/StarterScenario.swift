@@ -1,6 +1,6 @@
 import PatinaTOML
 
-/// The commented scenario that `patina sim new` writes, with faults and rules to enable. It passes unless the rows refuse its migration.
+/// The commented scenario that `patina sim new` writes, with faults and rules to enable. It passes unless its migration and its writes conflict.
 package struct StarterScenario: Sendable {
     let name: String
     var about: String
@@ -23,6 +23,7 @@ package struct StarterScenario: Sendable {
         }
         return """
             # The run starts with the earlier migrations. Enable the partition below to test whether this one is safe during it.
+            # If it removes something that your application no longer uses, remove that from the workloads too.
             [[fault]]
             id = "migration"
             kind = "ddl"

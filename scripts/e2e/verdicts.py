@@ -360,6 +360,20 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
     })
 
 
+def test_rules_that_read_the_clock(workspace: Workspace) -> None:
+    """A row grows old on a node that receives nothing, although no change prompts the rule there."""
+    stale = {"always": "empty", "query": "SELECT id FROM beats WHERE seen < now() - interval '3 seconds'", "after": "2s"}
+
+    def cut_for(length: str) -> Document:
+        beat = "INSERT INTO beats VALUES (1, now()) ON CONFLICT (id) DO UPDATE SET seen = now()"
+        return users({"kind": "clog", "select": "node:2", "at": "3s", "for": length}) | {
+            "run": {"duration": "16s", "warmup": "1s", "drain": "2s"}, "check": [stale],
+            "schema": {"dialect": "postgres", "sql": "CREATE TABLE beats (id int PRIMARY KEY, seen timestamptz)"},
+            "workload": [{"kind": "sql", "at": "node:0", "rate": "10/s", "to": "end", "sql": beat}]}
+
+    check_verdicts(workspace, "sim run", {"a short outage": ("passed", cut_for("500ms")), "a long one": ("failed", cut_for("5s"))})
+
+
 def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
     """Seeds do not pass for want of a fault, a shard or an event that must happen."""
     def verdict(command: str, scenario: Document, *options: object) -> str:

@@ -5,8 +5,7 @@ import Synchronization
 /// Runs the queries of the scenario's SQL checks on the agents of a live run.
 final class SQLCheckDriver: Sendable {
     enum Bounds {
-        /// The interval between two rounds of queries.
-        static let pause: Duration = .milliseconds(100)
+        static let pause = SQLCheckTracker.interval
         /// The query timeouts during the run and at its end.
         static let answer: Duration = .seconds(2)
         static let lastAnswer: Duration = .seconds(30)

@@ -167,8 +167,14 @@ public final class Simulation {
         }
         for index in workloads.sources.indices { scheduleTransaction(source: index) }
         for (index, time) in referee.checks.beginnings { timeline.heap.push(.checkBegins(index), at: time.nanoseconds) }
-        for time in sqlRunner?.rules.moments ?? [] { timeline.heap.push(.rulesAsked, at: time.nanoseconds) }
+        for time in sqlRunner?.rules.moments ?? [] { timeline.heap.push(.rulesAsked(isPeriodic: false), at: time.nanoseconds) }
+        // Only in PostgreSQL's dialect can a rule read the clock, so that its result changes without any write.
+        if scenario.dialect == .postgres, let first = sqlRunner?.rules.moments.first { askRulesAgain(after: first) }
         timeline.heap.push(.invariantCheck, at: (Instant.zero + scenario.warmup).nanoseconds)
+    }
+
+    private func askRulesAgain(after time: Instant) {
+        timeline.heap.push(.rulesAsked(isPeriodic: true), at: (time + SQLCheckTracker.interval).nanoseconds)
     }
 
     /// Runs to the end and evaluates every check.
@@ -225,7 +231,9 @@ public final class Simulation {
         case .transactionFinishes(let host, let processID): transactionFinishes(at: hosts[host], processID: processID)
         case .clientReads(let transaction): WorkloadClient(self, transaction).read()
         case .clientWrites(let transaction, let answer): WorkloadClient(self, transaction).write(after: answer)
-        case .rulesAsked: sqlRunner?.askRules()
+        case .rulesAsked(let isPeriodic):
+            sqlRunner?.askRules()
+            if isPeriodic { askRulesAgain(after: clock.now) }
         case .faultStarts(let occurrence): faultStarts(occurrence)
         case .faultEnds(let occurrence): faultEnds(occurrence)
         case .checkBegins(let check): referee.checkBegins(check, in: self)

@@ -40,8 +40,8 @@ package enum SimulatorEvent {
     /// A client of a `sql` workload runs its query, and later sends the transaction built from the result.
     indirect case clientReads(PlannedTransaction)
     indirect case clientWrites(PlannedTransaction, QueryAnswer)
-    /// The window of an SQL check opens or closes.
-    case rulesAsked
+    /// The window of an SQL check opens or closes, or time has passed for the checks that can read the clock.
+    case rulesAsked(isPeriodic: Bool)
     case faultStarts(occurrence: Int)
     case faultEnds(occurrence: Int)
     /// An `eventually` check begins, or the pending ones are evaluated again.

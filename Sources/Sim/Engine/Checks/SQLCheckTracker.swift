@@ -79,6 +79,8 @@ package struct SQLCheckTracker: Sendable {
         }
     }
 
+    /// The time between two rounds of queries, where rules are polled.
+    package static let interval = Duration.milliseconds(100)
     /// The number of rows that a failure shows, and the number of bytes of each value.
     private static let rowsShown = 5
     private static let bytesShown = 60

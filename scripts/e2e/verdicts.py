@@ -339,6 +339,8 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
     sometimes = old | {"read": "SELECT 1 WHERE {key} % 2 = 0"}
     duplicates = old | {"sql": "INSERT INTO users (id) VALUES (CASE WHEN {key} % 2 = 0 THEN 0 ELSE {id} END)"}
     cut = {"kind": "partition", "sides": [["node:2"], ["rest"]], "at": "2s"}
+    files = {"kind": "schema-change", "select": "*", "at": "3s", "destructive": "yes",
+             "sql": ["CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, note TEXT)"]}
 
     def migrated(sql: str, *workloads: Document, faults: Iterable[Document] = ()) -> Document:
         scenario = users(ddl("node:0", "3s", sql) | {"id": "change"}, *faults)
@@ -354,6 +356,7 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
         "a client that sometimes writes nothing": ("none", migrated(drop, sometimes)),
         "a node that learns of it late": ("none", migrated(required, old, faults=[cut])),
         "a node that never learns of it": ("none", migrated(required, old, faults=[cut | {"for": "forever"}])),
+        "schema files": ("none", in_sqlite(migrated(drop, old)) | {"fault": [files]}),
         "some rejections": ("passed", migrated(drop, duplicates)),
         "a new release that takes over": ("passed", migrated(drop, old | {"to": "change.start"}, new)),
         "a release that stops first": ("passed", migrated(drop, old | {"to": "change.start"})),

@@ -106,12 +106,6 @@ extension Referee {
                 {
                     let remedy = "run it later (the warmup ends at \(warmup)), or give the workloads from = \"\(fault.id).start + 1s\""
                     lacks("the migration \(fault.id) ran before \(table) was written", remedy)
-                } else if scenario.testsApplication {
-                    let reach = migrations.reach(ofFault: index, among: scenario.topology.nodes, self.faults)
-                    for (label, message) in workloads.onlyRejected(after: reach.map { ($0.node, $0.time + Self.migrationDelay) }) {
-                        let remedy = "make the workload fit the new schema, or end it with to = \"\(fault.id).start\""
-                        lacks("\(label) was rejected after the migration \(fault.id), and never succeeded again (\(message))", remedy)
-                    }
                 }
             } else if account.isIdle || account.firings == 0 {
                 lacks("\(fault.id) had no effect: \(reason)", "correct the fault's time or nodes")
@@ -119,9 +113,23 @@ extension Referee {
                 let remedy = "let the fault overlap a workload, which by default runs from warmup (\(warmup)) to heal"
                 lacks("nothing was written during \(fault.id) by the application's main workloads", remedy)
             }
+            guard scenario.testsApplication else { continue }
+            let times = reach(ofFault: index).map { (node: $0.node, time: $0.time + Self.migrationDelay) }
+            for (label, message) in workloads.onlyRejected(after: times) {
+                let remedy = "make the workload fit the new schema, or end it with to = \"\(fault.id).start\""
+                lacks("\(label) was rejected after the migration \(fault.id), and never succeeded again (\(message))", remedy)
+            }
         }
         guard !causes.isEmpty else { return [] }
         return [.missing(SimulationReport.idleFaultsCheck, causes.joined(separator: "; "), remedy: remedies.joined(separator: ", and "))]
+    }
+
+    /// The nodes on which a fault has changed the schema in a way that may break a workload, and when.
+    private func reach(ofFault fault: Int) -> [(node: Int, time: Instant)] {
+        guard let firing = faults.occurrences.last(where: { $0.fault == fault }), let action = firing.action as? SchemaAction else {
+            return migrations.reach(ofFault: fault, among: scenario.topology.nodes, faults)
+        }
+        return action.change.allowDestructive ? action.nodes.map { (node: $0, time: firing.start) } : []
     }
 
     private func start(ofFault fault: Int) -> Instant { faults.occurrences.last { $0.fault == fault }?.start ?? .zero }

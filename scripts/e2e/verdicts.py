@@ -341,6 +341,7 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
     cut = {"kind": "partition", "sides": [["node:2"], ["rest"]], "at": "2s"}
     files = {"kind": "schema-change", "select": "*", "at": "3s", "destructive": "yes",
              "sql": ["CREATE TABLE users (id INTEGER NOT NULL PRIMARY KEY, note TEXT)"]}
+    rule = {"always": "empty", "query": "SELECT id FROM users WHERE email = 'b'"}
 
     def migrated(sql: str, *workloads: Document, faults: Iterable[Document] = ()) -> Document:
         scenario = users(ddl("node:0", "3s", sql) | {"id": "change"}, *faults)
@@ -357,6 +358,7 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
         "a node that learns of it late": ("none", migrated(required, old, faults=[cut])),
         "a node that never learns of it": ("none", migrated(required, old, faults=[cut | {"for": "forever"}])),
         "schema files": ("none", in_sqlite(migrated(drop, old)) | {"fault": [files]}),
+        "a rule that they break": ("none", in_sqlite(migrated(drop, new | {"from": "1s"})) | {"fault": [files], "check": [rule]}),
         "some rejections": ("passed", migrated(drop, duplicates)),
         "a new release that takes over": ("passed", migrated(drop, old | {"to": "change.start"}, new)),
         "a release that stops first": ("passed", migrated(drop, old | {"to": "change.start"})),
@@ -365,16 +367,21 @@ def test_writes_after_a_migration(workspace: Workspace) -> None:
 
 def test_rules_that_read_the_clock(workspace: Workspace) -> None:
     """A row grows old on a node that receives nothing, although no change prompts the rule there."""
-    stale = {"always": "empty", "query": "SELECT id FROM beats WHERE seen < now() - interval '3 seconds'", "after": "2s"}
+    stale = {"always": "empty", "query": "SELECT id FROM beats WHERE seen < now() - interval '1 second'", "after": "2s"}
 
-    def cut_for(length: str) -> Document:
+    def beating(*faults: Document) -> Document:
         beat = "INSERT INTO beats VALUES (1, now()) ON CONFLICT (id) DO UPDATE SET seen = now()"
-        return users({"kind": "clog", "select": "node:2", "at": "3s", "for": length}) | {
-            "run": {"duration": "16s", "warmup": "1s", "drain": "2s"}, "check": [stale],
+        return users(*faults) | {
+            "run": {"duration": "8s", "warmup": "1s", "drain": "2s"}, "check": [stale],
             "schema": {"dialect": "postgres", "sql": "CREATE TABLE beats (id int PRIMARY KEY, seen timestamptz)"},
-            "workload": [{"kind": "sql", "at": "node:0", "rate": "10/s", "to": "end", "sql": beat}]}
+            "workload": [{"kind": "sql", "at": "node:0", "rate": "20/s", "to": "end", "sql": beat}]}
 
-    check_verdicts(workspace, "sim run", {"a short outage": ("passed", cut_for("500ms")), "a long one": ("failed", cut_for("5s"))})
+    dated = {"at-rest": "empty", "each": "SELECT now() AS asked", "query": "SELECT node FROM answers WHERE julianday(asked) > 0"}
+    check_verdicts(workspace, "sim run", {
+        "no outage": ("passed", beating()),
+        "an outage": ("failed", beating({"kind": "clog", "select": "node:2", "at": "3s", "for": "1500ms"})),
+        "a date function on the answers": ("failed", users() | {"check": [dated]}),
+    })
 
 
 def test_verdicts_of_several_seeds(workspace: Workspace) -> None:

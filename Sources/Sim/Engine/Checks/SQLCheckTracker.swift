@@ -269,7 +269,9 @@ package struct SQLCheckTracker: Sendable {
             }
             if let violation = entry.violation { return violation }
             let idle = entry.evaluations == 0 ? entry.obstacle ?? "none of its nodes was running" : nil
-            if let cause = entry.doubt ?? entry.unanswered(countsUnable: false) ?? idle {
+            // While schema files are rolled out, it is enough that some nodes can run the query.
+            let isAnswered = entry.replies.contains { if case .rows = $0 { true } else { false } }
+            if let cause = entry.doubt ?? entry.unanswered(countsUnable: !isAnswered) ?? idle {
                 return missing(cause, "the rule needs nodes that answer and have its tables and columns")
             }
             guard hasWrites else { return missing("nothing was written", "add a workload that writes") }

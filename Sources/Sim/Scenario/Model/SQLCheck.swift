@@ -134,6 +134,8 @@ package struct QueryAnswer: Hashable, Sendable {
         let text = String(decoding: bytes, as: UTF8.self)
         switch postgresTypes[place] {
         case PostgresType.bool.oid: return .integer(text == "t" ? 1 : 0)
+        // SQLite's date functions return NULL for an offset without minutes. Sessions use UTC.
+        case PostgresType.timestamptz.oid: return text.hasSuffix("+00") ? .text(bytes + ":00".utf8) : value
         case PostgresType.numeric.oid, PostgresType.float4.oid, PostgresType.float8.oid, PostgresType.oid.oid:
             // As text, NaN sorts above all numbers, as it does in PostgreSQL.
             return Int64(text).map(Value.integer) ?? Double(text).flatMap { $0.isNaN ? nil : .real($0) } ?? value

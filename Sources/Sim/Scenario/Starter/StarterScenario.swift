@@ -1,6 +1,6 @@
 import PatinaTOML
 
-/// The commented scenario that `patina sim new` writes, with faults and rules to enable. It passes unless its migration and its writes conflict.
+/// The commented scenario that `patina sim new` writes, with faults and rules to enable. It passes unless its migration and writes clash.
 package struct StarterScenario: Sendable {
     let name: String
     var about: String

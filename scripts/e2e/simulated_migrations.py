@@ -60,7 +60,10 @@ def test_layouts(workspace: Workspace) -> None:
         sim(workspace, "new", tool, "--force")
         shown = tomllib.loads(sim(workspace, "show", "scenario.toml").stdout)
         check_equal(([each["sql"] for each in shown["schema"]["migrations"]], shown["fault"][0]["sql"]), ([FIRST], [SECOND]), tool)
-    for name, cause in (("2_b.go", "is a program"), ("seed.sql", "has no version"), ("2_c.sql", "2_c.sql: syntax error")):
+    for name, cause in (
+        ("2_b.go", "may be a migration"), ("2_b.mjs", "may be a migration"), ("seed.sql", "has no version"),
+        ("2_c.sql", "2_c.sql: syntax error"),
+    ):
         write(workspace, f"with-{name}-file", {"1_a.up.sql": FIRST + SECOND, name: "CREATE TABEL t"})
         refusal = sim(workspace, "new", f"with-{name}-file", "--force", expect=2).stderr
         check(cause in refusal, refusal)

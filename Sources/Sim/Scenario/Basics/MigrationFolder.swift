@@ -24,6 +24,8 @@ package struct MigrationFolder: Sendable {
     }
 
     private static let (depthMaximum, filesMaximum) = (4, 10_000)
+    /// Notes, settings, data and editors' copies. A tool may run any other file that has a version.
+    private static let inertSuffixes = [".md", ".txt", ".conf", ".toml", ".json", ".csv", ".bak", ".orig", "~"]
 
     /// In the order in which they run.
     package private(set) var migrations: [Migration] = []
@@ -89,8 +91,8 @@ package struct MigrationFolder: Sendable {
                 hasDownFiles = true
             } else if lower.hasSuffix(".sql") {
                 found.append((String(entry.dropLast(lower.hasSuffix(".up.sql") ? 7 : 4)), path))
-            } else if [".go", ".java", ".kt", ".py", ".rb", ".js", ".ts"].contains(where: lower.hasSuffix), Self.version(of: entry) != nil {
-                throw .init(reason: "\(path) is a program, and only SQL can be simulated: use a copy of the folder with its SQL instead")
+            } else if Self.version(of: entry) != nil, !Self.inertSuffixes.contains(where: lower.hasSuffix) {
+                throw .init(reason: "\(path) may be a migration, and only .sql files can run here: use a copy of the folder with its SQL")
             }
         }
     }

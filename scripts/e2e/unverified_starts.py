@@ -48,6 +48,30 @@ def test_write_after_a_rollback(workspace: Workspace) -> None:
         wait_until(lambda host=host: host.client().scalar("SELECT number FROM rows") == 99, 20, f"{host.name} has the last write")
 
 
+def test_hosts_that_start_together(workspace: Workspace) -> None:
+    """Two hosts that were rolled back meet each other first, and still wait for the one that kept running."""
+    ash = named(workspace, "ash").start()
+    birch = named(workspace, "birch", ash).start()
+    cedar = named(workspace, "cedar", birch).start()
+    workspace.wait_for_members([ash, birch, cedar])
+    ready(birch, cedar)
+    birch.client().execute("INSERT INTO rows (id, number) VALUES (1, 0)")
+    disks = [snapshot(birch), snapshot(cedar)]
+    ready(birch.start())
+    for number in range(1, 4):
+        birch.client().execute(f"UPDATE rows SET number = {number}")
+    birch.terminate()
+    for files in disks:
+        files.roll_back()
+    ash.started_process.send_signal(signal.SIGSTOP)
+    birch.start(wait=False)
+    cedar.start()
+    wait_until(birch.answers, TIMEOUT, "birch answers")
+    threading.Timer(1, ash.started_process.send_signal, [signal.SIGCONT]).start()
+    ready(birch)
+    check_equal(birch.client().scalar("SELECT number FROM rows"), 3, "the value at the ready host")
+
+
 def test_revoked_token(workspace: Workspace) -> None:
     """A token that was revoked while a host was down does not work at its start, and one that is valid does."""
     ash = named(workspace, "ash")

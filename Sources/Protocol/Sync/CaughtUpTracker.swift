@@ -24,6 +24,9 @@ struct CaughtUpTracker: Sendable {
     /// How long a new node waits for as many peers as it has bootstrap addresses, after the first peer. Hosts that are set up together
     /// usually meet each other before the established ones respond.
     static let bootstrapTimeout = Duration.seconds(5)
+    /// How long peers that are starting too do not stand in for the cluster. They may have missed the same versions, and often respond
+    /// before the members that kept running, which a node calls only in its second announcement.
+    static let startersTimeout = Duration.seconds(3)
 
     /// The node has reported that it has caught up.
     var isComplete = false
@@ -46,6 +49,8 @@ struct CaughtUpTracker: Sendable {
     private var firstRound: Instant?
     /// The node is new, and `bootstrapTimeout` has not passed.
     private(set) var awaitsBootstrap: Bool
+    /// `startersTimeout` has not passed.
+    private var doubtsStarters = true
     private var firstDigest: Instant?
     /// When a busy peer last refused a session, if that was recent.
     var refusedAt: Instant?
@@ -54,11 +59,12 @@ struct CaughtUpTracker: Sendable {
 
     mutating func noteUnsynced() { if peers.isEmpty, firstRound == nil { (isNew, awaitsBootstrap) = (true, true) } }
 
-    /// Called for the digest in each probe while `awaitsBootstrap` is true. Sync rounds are too rare for this timeout.
+    /// Called for the digest in each probe until the node has caught up. Sync rounds are too rare for these timeouts.
     mutating func heardDigest(at now: Instant) {
         let first = firstDigest ?? now
         firstDigest = first
-        awaitsBootstrap = now - first < Self.bootstrapTimeout
+        awaitsBootstrap = awaitsBootstrap && now - first < Self.bootstrapTimeout
+        doubtsStarters = now - first < Self.startersTimeout
     }
 
     mutating func told(_ standing: SyncStanding, by peer: ActorID) { Self.put(LevelPeer(peer, standing), in: &standings) }
@@ -135,7 +141,10 @@ struct CaughtUpTracker: Sendable {
     /// - Parameters:
     ///   - hasDifferences: some peer has reported a digest that this node never had.
     ///   - bootstrap: the number of bootstrap addresses.
-    func suffice(among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0) -> Bool {
+    ///   - unheard: the number of members of the previous run that have not been seen in this one.
+    func suffice(
+        among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0, unheard: @autoclosure () -> Int = 0
+    ) -> Bool {
         guard !peers.isEmpty else { return false }
         let level = peers.count { members.member($0.actor) != nil }
         // To a new node, a peer that does not tell may be as new as itself.
@@ -146,7 +155,9 @@ struct CaughtUpTracker: Sendable {
         } else if awaitsBootstrap {
             expected = max(expected, bootstrap)
         }
-        guard level > 0, witnesses >= Self.wanted || level >= min(expected, Self.wantedOfAny) else { return false }
+        let isAmongStarters = doubtsStarters && witnesses > 0 && !peers.contains { $0.isWitness && $0.standing != .synced }
+        if isAmongStarters { expected += unheard() }
+        guard level > 0, witnesses >= Self.wanted && !isAmongStarters || level >= min(expected, Self.wantedOfAny) else { return false }
         // Some peer has new versions, but none has reported how many yet.
         if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }
         return hasReachedLeads(among: members, ledger)

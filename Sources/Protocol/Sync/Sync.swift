@@ -272,15 +272,15 @@ public struct Sync {
     }
 
     mutating func heard(_ digest: Fingerprint, from peer: ActorID, now: Instant, into outputs: inout [Output]) {
+        let awaitedBootstrap = caughtUp.awaitsBootstrap
         // A removed peer answers probes, but no session.
-        if caughtUp.isComplete { caughtUp.heard(from: peer) }
+        if caughtUp.isComplete { caughtUp.heard(from: peer) } else { caughtUp.heardDigest(at: now) }
         // A new peer's greeting or ping may have waited for this node to restart, while that peer caught up elsewhere. Only a session
         // shows whether it is still empty. A node that is new itself waits for more peers instead.
-        if !caughtUp.isComplete, digest == .zero, !caughtUp.awaitsBootstrap, peerDigests.coversVersions {
+        if !caughtUp.isComplete, digest == .zero, !awaitedBootstrap, peerDigests.coversVersions {
             return visit(peer, now: now, into: &outputs)
         }
         if round.arrival == peer { round.arrival = nil }
-        if caughtUp.awaitsBootstrap { caughtUp.heardDigest(at: now) }
         if peerDigests.covers(digest) {
             if standing == nil { markCaughtUp(with: peer) }
             hasNothingNew(peer, now: now)

@@ -88,6 +88,29 @@ import Testing
         #expect(cluster.run(atMost: .seconds(5)) { $0.members.allSatisfy { $0.node.isLevel } } != nil)
     }
 
+    @Test("caught up: peers that are starting too stand for the cluster only after a few seconds, or if no member is missing")
+    func starters() {
+        let cluster = TestCluster(5)
+        #expect(cluster.run(atMost: .seconds(60)) { $0.isJoined } != nil)
+        let members = cluster.members[0].node.membership.members
+        func suffice(_ standings: [SyncStanding], unheard: Int, after time: Duration = .zero) -> Bool {
+            var peers = CaughtUpTracker(isNew: false)
+            for (index, standing) in standings.enumerated() {
+                peers.told(standing, by: Sample.actor(index + 1))
+                peers.add(Sample.actor(index + 1))
+            }
+            peers.heardDigest(at: .zero)
+            peers.heardDigest(at: .zero + time)
+            return peers.suffice(among: members, VersionLedger(), hasDifferences: false, unheard: unheard)
+        }
+        let three = [SyncStanding](repeating: .synced, count: 3)
+        #expect(!suffice(three, unheard: 0))
+        #expect(!suffice(three + [.synced], unheard: 1))
+        #expect(suffice(three + [.synced], unheard: 0))
+        #expect(suffice([.synced, .synced, .current], unheard: 1))
+        #expect(suffice(three, unheard: 1, after: CaughtUpTracker.startersTimeout))
+    }
+
     @Test("caught up: versions that a peer has reported hold a node back while that peer is asked, and no longer")
     func lapsedLead() {
         let cluster = TestCluster(5)

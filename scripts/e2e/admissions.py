@@ -8,7 +8,7 @@ import subprocess
 import time
 from typing import Any, Self
 
-from support import SCHEMA, InitAgent, Workspace, check, check_equal, nightly, run, wait_for_equal_dumps, wait_until
+from support import SCHEMA, DiskSnapshot, InitAgent, Workspace, check, check_equal, nightly, run, wait_for_equal_dumps, wait_until
 
 ROWS = itertools.count(1)
 
@@ -202,6 +202,25 @@ def test_signer_misses_rotation(workspace: Workspace) -> None:
     check_replication(ash.start(), birch, cedar)
     wait_until(lambda: birch.ca()["roots"] == cedar.ca()["roots"] == ash.ca()["roots"], 60, "both retire the old root", 0.2)
     ash.add_signer(birch)
+
+
+def test_only_signer_is_rolled_back_past_a_rotation(workspace: Workspace) -> None:
+    """It is locked out, and names the repair instead of advising to remove its peers."""
+    ash = Host(workspace, "ash").create_cluster()
+    birch = Host(workspace, "birch").join(ash)
+    ash.terminate()
+    files = DiskSnapshot(ash)
+    check_replication(ash.start(), birch)
+    ash.rotate()
+    key = shutil.copy(ash.directory / "ca_key.pem", workspace.directory)
+    ash.terminate()
+    files.roll_back()
+    check(ash.start().client().request("GET", "/v1/ready").status == 503, "a host that is locked out is ready")
+    advice = "run `patina ca add-signer` with the new root key"
+    wait_until(lambda: advice in ash.cli("ca", "status", expect=None).stdout, 60, "ash names the repair", 0.5)
+    check("gone for good" not in " ".join(ash.ca()["problems"]), "ash advises to remove its peers")
+    birch.cli("ca", "add-signer", "birch", "--ca-key", key)
+    check_replication(ash, birch)
 
 
 @nightly

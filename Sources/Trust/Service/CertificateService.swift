@@ -304,15 +304,21 @@ package final class CertificateService: Sendable {
     private func survey(now: Int) async {
         let (hosts, own) = (await identifySigners(), ownSigners.map(\.signer))
         let signers = view.ca.signers(revocations, now: now)
+        let listed = signers.filter { hosts.holding($0.grant).map(\.actor) == [node.actor] }
         var found: [String] = []
         if own.isEmpty, await node.hasCaughtUp() {
-            if signers.contains(where: { hosts.holding($0.grant).map(\.actor) == [node.actor] }) {
+            if !listed.isEmpty {
                 found.append("this host is listed as a signer, but its key is missing from \(store.folder): run `patina ca add-signer`")
             } else if signers.allSatisfy({ hosts.holding($0.grant).isEmpty }) {
                 found.append("no signer is left, so no certificate is renewed and no host can join by token: run `patina ca add-signer`")
             }
         }
-        if !own.isEmpty, node.availability.phase != .removed, let awaited = try? await awaitedPeers(),
+        // Its peers refuse the old root, so it cannot catch up before another signer has renewed its certificate.
+        if let latest = own.map(\.root.rank).max(), listed.contains(where: { $0.root.rank > latest }) {
+            found.append(
+                "this host is listed as a signer of a newer root, but lacks that key, as after a disk rollback: on a working member, "
+                    + "run `patina ca add-signer` with the new root key")
+        } else if !own.isEmpty, node.availability.phase != .removed, let awaited = try? await awaitedPeers(),
             !node.availability.mayAdmit || !awaited.isEmpty
         {
             found.append("this signer " + Self.admitsNobody(awaiting: awaited.map(node.printable)))

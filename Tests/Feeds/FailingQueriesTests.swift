@@ -251,6 +251,20 @@ private final class TableClient: TableSink, @unchecked Sendable {
         #expect(!table.isOpen && table.end != nil && !node.feed.hasNewSchema)
     }
 
+    @Test("table updates: a schema file that changes values ends the stream (column)", arguments: ["n TEXT", "n INTEGER DEFAULT 1"])
+    func redefinedColumn(column: String) throws {
+        let node = try SubscriptionNode(Self.schema)
+        try node.write("INSERT INTO docs VALUES (1, 'a', 1)")
+        let (table, other) = (TableClient(), TableClient())
+        _ = node.subscriptions.subscribeToTable("docs", table)
+        _ = node.subscriptions.subscribeToTable("other", other)
+        node.turn()
+        let file = SchemaFile(path: "s", text: Self.schema.replacing("n INTEGER", with: column))
+        _ = try node.store.applySchema([file], allowDestructive: true)
+        node.turn()
+        #expect(table.end != nil && other.end == nil)
+    }
+
     @Test("table updates: an unchanged row is not reported")
     func idleWrites() throws {
         let node = try SubscriptionNode(Self.schema)

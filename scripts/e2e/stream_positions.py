@@ -132,6 +132,28 @@ def test_replaced_column(workspace: Workspace) -> None:
         check_equal([read_until(response, "missing")["tables"] for response in (local, remote)], [["s"]] * 2, "the tables to read again")
 
 
+def test_redefined_column(workspace: Workspace) -> None:
+    """A migration that changes values without writing rows ends a stream of updates on every host, and the feed names the table."""
+    agents = shared_schema.cluster(workspace, 2)
+    agents[0].client().execute("CREATE TABLE s (id INTEGER NOT NULL PRIMARY KEY, a INTEGER, b INTEGER)", "INSERT INTO s VALUES (1, 1, 2)")
+    swap = ["RENAME COLUMN a TO aside", "RENAME COLUMN b TO a", "RENAME COLUMN aside TO b"]
+    for key, migration in enumerate((["ALTER a TYPE TEXT"], swap, ["DROP COLUMN a", "ADD COLUMN a INTEGER DEFAULT 5"]), 2):
+        shared_schema.wait_for_content(agents, "the table")
+        with contextlib.ExitStack() as cleanup:
+            responses, feeds = [], [cleanup.enter_context(feed(agent)) for agent in agents]
+            for each in feeds:
+                read_until(each, "position")
+            for agent in agents:
+                connection = cleanup.enter_context(contextlib.closing(agent.client())).connection
+                connection.request("POST", "/v1/updates/s")
+                responses.append(connection.getresponse())
+            agents[0].client().execute(*(f"ALTER TABLE s {change}" for change in migration))
+            shared_schema.wait_for_content(agents, "the migration")
+            insert(agents[0], key)
+            events = [next(iter(json.loads(each.readline()))) for each in responses + feeds]
+            check_equal(events, ["error"] * 2 + ["missing"] * 2, f"the events after {migration}")
+
+
 def test_added_column(workspace: Workspace) -> None:
     """A stream of updates outlasts a column that is added to the shared schema."""
     (agent,) = shared_schema.cluster(workspace, 1)

@@ -55,7 +55,7 @@ extension ChangeRecorder {
             columns: zip(columns, values).map { column, value in
                 CaptureColumn(hook: numbering.indexes(of: column), affinity: shape.affinity(of: column), hasDefault: value != .null)
             },
-            shortRecordValues: values)
+            shortRecordValues: values, known: known?.description)
         // A hidden key is reported as a last column.
         if key.isEmpty, let known {
             table.table.key = [columns.count]

@@ -28,14 +28,14 @@ final class ChangeRecorder {
     /// The schema has changed since `subscribe`. This is false in a commit that only reports an earlier change, such as one that was rolled
     /// back.
     var isReshaped = false
-    /// The tables that have lost or gained a column since then, although their names may be the same again.
-    var withOtherColumns: BytewiseSet = []
 
     struct SubscribedTable {
         var table: CommittedChanges.Table
         var columns: [CaptureColumn]
         /// By column, the value that the table shows for a record that lacks the column.
         var shortRecordValues: [Value]
+        /// Its catalog entry when the transaction began; nil if it is not replicated.
+        var known: TableDescription?
     }
 
     struct Mark {
@@ -67,7 +67,7 @@ final class ChangeRecorder {
 
     func subscribe(_ tables: [SubscribedTable], revision: Int) {
         self.revision = revision
-        (isStale, isReshaped, withOtherColumns) = (false, false, [])
+        (isStale, isReshaped) = (false, false)
         subscribed = tables
         sortedNames = tables.indices.sorted { tables[$0].table.name.utf8.lexicographicallyPrecedes(tables[$1].table.name.utf8) }
             .map { (Array(tables[$0].table.name.utf8CString), $0) }
@@ -94,7 +94,7 @@ final class ChangeRecorder {
         // The rows were recorded with the tables' old columns, or not at all.
         var kept = CommittedChanges()
         var names = hasForeignChanges ? subscribed.map(\.table.name) : changes.entries.map { changes.tables[$0.table].name }
-        if isReshaped { names += try reshapedTables(catalog, connection) + withOtherColumns.sorted() }
+        if isReshaped { names += try reshapedTables(catalog, connection) }
         kept.incomplete = BytewiseSet(names + changes.incomplete).sorted()
         return kept
     }
@@ -142,6 +142,14 @@ final class ChangeRecorder {
     /// Reports that any row of these tables may have changed.
     func noteIncomplete(tables names: BytewiseSet) {
         for index in subscribed.indices where names.contains(subscribed[index].table.name) { noteIncomplete(index) }
+    }
+
+    /// Reports the tables whose definition has changed the values of their rows since the transaction began.
+    func noteRedefinedTables(in catalog: Catalog) {
+        for (index, each) in subscribed.enumerated() {
+            guard let old = each.known, let new = catalog.table(named: old.name) else { continue }
+            if !new.description.keepsValues(of: old) { noteIncomplete(index) }
+        }
     }
 
     /// The tables are looked up again with the next transaction.

@@ -71,4 +71,14 @@ struct TableDescription: Sendable {
         columnsByRecordNumber = byNumber
         sql = TableSQL(name: name, keying: keying, keys: keyColumns.map(\.name), columns: columns, rowid: rowidName)
     }
+
+    /// Whether each column name that an earlier definition also had still shows the same values.
+    func keepsValues(of old: TableDescription) -> Bool {
+        columns.allSatisfy { new in
+            guard let before = old.columnNumbers[new.name].map({ old.columns[$0] }) else {
+                return !old.keyColumns.contains { $0.name === new.name }
+            }
+            return before.wireID === new.wireID && before.affinity == new.affinity && before.defaultValue == new.defaultValue
+        }
+    }
 }

@@ -101,10 +101,8 @@ final class ReplicaState {
             // A name that passes to another table changes all of its rows at once.
             let altered = previous.tables.filter { changed?.contains($0.id) != false }
             recorder.noteIncomplete(tables: BytewiseSet(altered.filter { catalog.table(named: $0.name)?.id != $0.id }.map(\.name)))
-            for old in altered where catalog.table(named: old.name)?.columns.map(\.wireID) != old.columns.map(\.wireID) {
-                recorder.withOtherColumns.insert(old.name)
-            }
         }
+        context.recorder?.noteRedefinedTables(in: catalog)
         context.schemaChanged(catalog)
         tally?.setCatalog(catalog)
     }

@@ -66,12 +66,15 @@ extension Store {
             try statement.bind(4, text: table ?? "")
             return try statement.step() ? statement.unsigned(0) : nil
         }
-        guard let first = try firstWaiting(in: nil) else { return false }
+        let first = try firstWaiting(in: nil)
+        let mayLackAnyTable = backlog.waitingUpdates?.reduced[actor]?.contains(version) == true
+        guard first != nil || mayLackAnyTable else { return false }
         // Nothing says which version has overwritten a cell, so any later waiting update of the same writer and table may have.
-        guard first > version, let stored = try Bookkeeping.readVersion(connection, site: site, version, actor: actor),
+        guard first != version, let stored = try Bookkeeping.readVersion(connection, site: site, version, actor: actor),
             let tables = try? KeyList.tables(stored.keys, in: catalog)
         else { return true }
         if !KeyPages.isHead(stored.keys), try VersionRows(stored, clocks: clocks, thin: nil).ties != .reduced { return false }
+        if mayLackAnyTable { return true }
         for table in tables.compactMap(catalog.table(withID:)) where try firstWaiting(in: table.wireID) != nil { return true }
         return false
     }

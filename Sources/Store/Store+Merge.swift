@@ -87,6 +87,7 @@ extension Store {
             }
             if !batch.refused.isEmpty || !excluded.isEmpty || !group.required.isEmpty { try batch.checkWhole(group, without: excluded) }
             try batch.mergeWaitingUpdates(omitsCells: !group.required.isEmpty && group.omitsCells)
+            backlog.waitingUpdates?.noteOmissions(of: group)
             // If only the ledger has changed, the transaction ends without a write.
             isPostponed =
                 connection.writtenRows == before && batch.isPostponable && replica.unwritten.postponed.count < PostponedRanges.limit

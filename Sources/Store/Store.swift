@@ -181,6 +181,7 @@ public final class Store: TransactionOwner {
             try replica.settleTriggers()
             try backlog.dropOldParts(self)
             try reloadLedger()
+            backlog.waitingUpdates?.noteOpening()
             try clocks.refresh(fromStart: true)
             try flushClocksOfFormerIdentity()
             try replica.restoreClock()

@@ -32,6 +32,12 @@ import Testing
         guard case .applied(_, []) = reader.perform(group.operation) else { throw StoreError.closed }
     }
 
+    private func hides(_ write: TransactionOutcome, at store: Store) throws -> Bool {
+        var versions = VersionSets()
+        for chunk in write.chunks { versions.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor) }
+        return try store.hidesRows(of: versions)
+    }
+
     private func review(_ store: Store, _ expected: ExpectedVersions, times: Int) throws {
         for _ in 0..<times {
             store.reviewWaitingUpdates(expecting: expected)
@@ -172,6 +178,59 @@ import Testing
         #expect(try reader.text(Self.view) == ["b:80"] && reader.waitingUpdates == 1)
         reader.take(first.chunks)
         #expect(try reader.text(Self.view) == ["c:80", "b:80"] && reader.waitingUpdates == 0)
+    }
+
+    @Test("waiting updates: an insert into a built-in table does not wait where a migration has added a column, and an update does")
+    func builtInInsert() throws {
+        let schema = "CREATE TABLE consul_kv (key TEXT NOT NULL PRIMARY KEY, value TEXT, deleted_at INTEGER);"
+        let wider = schema.replacing("deleted_at INTEGER", with: "deleted_at INTEGER, note TEXT")
+        let view = "SELECT key, value FROM consul_kv ORDER BY key"
+        let (writer, reader) = try stores("built-in", writer: schema, reader: wider, stamped: ["consul_kv"])
+        let first = try writer.run("INSERT INTO consul_kv VALUES ('a', 'old', NULL)")
+        reader.take(try writer.run("INSERT INTO consul_kv VALUES ('b', 'new', NULL)").chunks)
+        #expect(try reader.text(view) == ["b|new"] && reader.waitingUpdates == 0)
+
+        reader.take(try writer.run("UPDATE consul_kv SET value = 'new', deleted_at = NULL WHERE key = 'a'").chunks)
+        #expect(try reader.text(view) == ["b|new"] && reader.waitingUpdates == 1)
+        reader.take(first.chunks)
+        #expect(try reader.text(view) == ["a|new", "b|new"] && reader.waitingUpdates == 0)
+        try writer.expectSound()
+        try reader.expectSound()
+    }
+
+    @Test(
+        "waiting updates: their version stays hidden when another writer overwrites them (the other's arrives first)",
+        arguments: [false, true])
+    func overwrittenByOther(isReversed: Bool) throws {
+        let (writer, reader) = try stores("by-other-\(isReversed)")
+        let other = try StoreHarness("waiting-update-by-other-third-\(isReversed)").store(3, schema: Self.narrow)
+        let insert = try writer.run("INSERT INTO svc VALUES (1, 'a', 80)")
+        let update = try writer.run("UPDATE svc SET port = 81")
+        other.take(insert.chunks + update.chunks)
+        let later = try other.run("UPDATE svc SET port = 82")
+        for outcome in isReversed ? [later, update] : [update, later] { reader.take(outcome.chunks) }
+        #expect(try hides(update, at: reader) && hides(later, at: reader))
+
+        reader.take(insert.chunks)
+        #expect(try reader.text(Self.view) == ["a:82"] && reader.waitingUpdates == 0 && !hides(update, at: reader))
+        try reader.expectSound()
+    }
+
+    @Test("waiting updates: they hide a version that a catch-up has brought without the cells that they overwrote")
+    func omittedCells() throws {
+        let (writer, reader) = try stores("omitted", writer: Self.wide)
+        reader.take(try writer.run("INSERT INTO svc VALUES (1, 'a', 80, 'z')").chunks)
+        let reduced = try writer.run("INSERT INTO log VALUES (1, 1)", "UPDATE svc SET port = 81")
+        try writer.run("UPDATE svc SET port = 82")
+        try sync(reader, from: writer)
+        #expect(try reader.text("SELECT n FROM log") == ["1"] && hides(reduced, at: reader))
+        let unrelated = try writer.run("REPLACE INTO log VALUES (1, 2)")
+        reader.take(unrelated.chunks)
+        #expect(try !hides(unrelated, at: reader))
+
+        _ = try reader.applySchema([SchemaFile(path: "s", text: Self.wide)])
+        try reader.finishUpkeep()
+        #expect(try reader.text(Self.view) == ["a:82"] && !hides(reduced, at: reader))
     }
 
     @Test("waiting updates: they create the row with the rest of the transaction whose insert they have overwritten")

@@ -299,3 +299,42 @@ def test_read_after_waiting_update(workspace: Workspace) -> None:
     rollout.start()
     check_equal(read(updates[0]), [[81, 2], [80, 7]], "a read that waits until the insert is applied")
     rollout.join()
+
+
+def test_read_after_overwritten_update(workspace: Workspace) -> None:
+    """`after` waits for a hidden row whose update another host has overwritten, whether it comes by broadcast or in a catch-up."""
+    schema = "CREATE TABLE s (id INTEGER PRIMARY KEY, port INTEGER, seen INTEGER);"
+    wide = schema.replace("seen INTEGER", "seen INTEGER, zone TEXT")
+    first, second, reader = workspace.cluster(3, schema=schema)
+
+    def replicate(agent: Agent, statement: str, copies: int) -> str:
+        answer = write(agent, statement, options=f"wait={copies}&wait_timeout=25")
+        check(answer["durable"]["enough"], f"{statement}: {answer}")
+        return f"{answer['actor_id']}:{answer['version']}"
+
+    def overwrite(seen: int, copies: int) -> str:
+        position = replicate(first, f"UPDATE s SET seen = {seen}", copies)
+        replicate(second, f"UPDATE s SET seen = {seen + 1}", copies)
+        return position
+
+    for agent in (first, second):
+        give_schema(agent, wide)
+    replicate(first, "INSERT INTO s VALUES (1, 80, 0, 'a')", 1)
+    positions = [overwrite(1, 2)]
+    statuses = [read_status(reader, positions[0])]
+    reader.terminate()
+    wait_until(lambda: status(first)["members"] == 2, 30, "the reader has left, so that it gets no broadcast")
+    positions.append(overwrite(3, 1))
+    for agent in (first, second):
+        # A restart empties the cache from which broadcasts are repaired.
+        agent.terminate()
+        agent.start()
+    reader.start()
+    wait_until(lambda: read_status(reader, f"{positions[1]}-{positions[1].split(':')[1]}") == 200, 60, "the version is complete")
+    statuses.append(read_status(reader, positions[1]))
+    reader.terminate()
+    statuses.append(read_status(reader.start(), positions[1]))
+    check_equal(statuses, [503] * 3, "reads after a broadcast, a catch-up and a restart")
+    give_schema(reader, wide)
+    check_equal(read_status(reader, ",".join(positions), timeout=25), 200, "a read once the insert fits")
+    check_equal(reader.client().query("SELECT port, seen FROM s"), [[80, 4]], "the row")

@@ -62,6 +62,8 @@ struct HeldRows {
                 try statement.bind(2, blob: row.key)
             })
         {
+            // `Store.hidesRows` finds a waiting update by its writer, so another writer's does not replace it.
+            if other.site != site, other.isWaiting, kept.isWaiting { continue }
             let isSame = other.site == site && other.version == version && other.sequence == sequence
             if !isSame, kept.isSuperseded(by: other) { return }
             if isSame || other.isSuperseded(by: kept) { try drop(other) }

@@ -28,6 +28,9 @@ final class WaitingUpdates {
     var pending = PendingRows()
     /// The rows with waiting changes that a merge has written.
     var arrived: [(table: String, key: [UInt8])] = []
+    /// For each writer, a range around the versions that may have arrived without cells which a waiting change has overwritten. Nothing
+    /// says which rows or tables those cells were in.
+    private(set) var reduced = VersionSets()
     /// The value of `calmReviews` when each row began to wait. It may have rows that wait no longer. Nil until it is needed.
     private var since: [UInt64: UInt64]?
     /// The last versions that were refused because of the limits.
@@ -87,6 +90,24 @@ final class WaitingUpdates {
         if try loadedTimes()[PendingRows.hash(key, in: table)] != nil { arrived.append((table.wireID, key)) }
     }
 
+    /// Call when the store opens. It does not remember how its versions arrived.
+    func noteOpening() {
+        guard replica.catalog.held.waiting > 0 else { return }
+        reduced = replica.ledger.completeVersions
+        reduced[replica.actor] = nil
+    }
+
+    /// Call when a group is merged.
+    func noteOmissions(of group: VersionGroup) {
+        guard replica.catalog.held.waiting > 0 else { return }
+        func note(_ versions: ClosedRange<UInt64>, of actor: ActorID) {
+            let known = reduced[actor]
+            reduced[actor] = IntervalSet(min(versions.lowerBound, known?.min ?? .max)...max(versions.upperBound, known?.max ?? 0))
+        }
+        for chunk in group.chunks where chunk.ties == .reduced { note(chunk.id.versions, of: chunk.id.actor) }
+        for empty in group.empties { note(empty.versions, of: empty.actor) }
+    }
+
     /// Takes the engine's report, about once a second while changes wait. Returns true if they should be retried.
     func review(_ expected: ExpectedVersions) -> Bool {
         let waiting = replica.catalog.held.waiting
@@ -100,6 +121,7 @@ final class WaitingUpdates {
 
     /// Frees what is outdated. Call it outside transactions.
     func tidy(hasDeferredVersions: Bool) {
+        if !reduced.isEmpty, replica.catalog.held.waiting == 0 { reduced = VersionSets() }
         if let count = since?.count, count > 2 * replica.catalog.held.waiting + Self.reviewedChanges { since = nil }
         if hadDeferredVersions, !hasDeferredVersions { pending.prune(keepsUnstored: true, replica) }
         hadDeferredVersions = hasDeferredVersions

@@ -78,6 +78,24 @@ def test_write_without_a_block(workspace: Workspace) -> None:
     check_equal(hosts.psql("SELECT price FROM items", node=1), "50000", "the price")
 
 
+def test_caught_refusal(workspace: Workspace) -> None:
+    """A data migration that skips the rows that fail, or a tool that retries its transaction, does not get past the refusal."""
+    hosts = start(workspace)
+    with tool(hosts.ports[0]) as first, tool(hosts.ports[1]) as second:
+        check("ERROR" not in second(READ), "the read")
+        check("ERROR" not in first(MIGRATE.format(1)), "the other tool's migration")
+        check("ERROR" not in second("BEGIN; SAVEPOINT one"), "the start")
+        for attempt in range(2):
+            check("ERROR:40001" in second("UPDATE items SET price = price * 100"), f"update {attempt} is refused")
+            second("ROLLBACK TO one")
+        second("ROLLBACK")
+        check("ERROR:40001" in second(MIGRATE.format(2)), "the retry is refused")
+        second("ROLLBACK")
+        for sql in ("SET patina.migration = off", "INSERT INTO items VALUES (2, 0)"):
+            check("ERROR" not in second(sql), f"{sql} after the refusal")
+    check_equal(hosts.psql("SELECT price FROM items WHERE id = 1", node=1), "500", "the price")
+
+
 def test_held_child(workspace: Workspace) -> None:
     """An insert that a migration has held finds that its parent is gone."""
     hosts = start(workspace)

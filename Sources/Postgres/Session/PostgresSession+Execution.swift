@@ -193,7 +193,7 @@ extension PostgresSession {
     {
         let (binding, revision) = (plan?.binding, plan?.revision ?? scopeRevision)
         shared.statistics.writes.add(1, ordering: .relaxed)
-        if migrationsAtVersionRead != nil { try checkVersionRead() }
+        if versionRead != nil, variables.effective.migration != .none { try checkVersionRead() }
         let results: [StatementResult]
         if mayCommit, try isWholeTransaction() {
             var sql = tracing?.span.map { self.sql.traced(under: $0) } ?? sql

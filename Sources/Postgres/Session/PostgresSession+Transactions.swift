@@ -74,7 +74,7 @@ extension PostgresSession {
         portals.keep { $0.isHeld && (isCommitted || $0.number <= transaction.lastPortal) }
         releaseHandle()
         // The transaction's own conversions count as migrations.
-        if isCommitted, transaction.hasCheckedVersionRead, migrationsAtVersionRead != nil { migrationsAtVersionRead = sql.migrations }
+        if isCommitted, transaction.hasCheckedVersionRead, case .made = versionRead { versionRead = .made(migrations: sql.migrations) }
         if var original = transaction.originalVariables {
             if isCommitted {
                 original = variables

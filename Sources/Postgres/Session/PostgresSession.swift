@@ -33,8 +33,8 @@ final class PostgresSession: @unchecked Sendable {
     var transaction = TransactionState()
     /// Set after a serialization failure: the next transaction reserves the writer if its first query has the same tables.
     var retry: (tables: BytewiseSet, until: Instant, reservation: Duration)?
-    /// `SessionSchema.migrations` when the session first read a version table without the lease, or last wrote after that.
-    var migrationsAtVersionRead: UInt64?
+    /// Nil unless the session has read a version table without the lease.
+    var versionRead: VersionRead?
     /// The `CommonValues.revision` for which the plans were made.
     var statisticsRevision: UInt64
     var requestEnd = RequestEnd.later

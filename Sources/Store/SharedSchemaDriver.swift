@@ -124,11 +124,12 @@ struct SharedSchemaDriver {
         return outcome
     }
 
-    /// Throws if a client's transaction has written a table that another host is migrating.
+    /// Throws if a client's transaction has written a table that another host is migrating, or has DDL, whose names may soon mean other
+    /// objects.
     @inline(never)
     func checkHeldTables() throws(StoreError) {
-        let isDDLHeld = replica.shared.hasTransaction && !replica.shared.isHoldFinal
-        guard isDDLHeld || MigrationLease(replica: replica).writtenTables().contains(where: replica.shared.heldTables.contains) else {
+        let shared = replica.shared
+        guard shared.hasTransaction || MigrationLease(replica: replica).writtenTables().contains(where: shared.heldTables.contains) else {
             return
         }
         throw .heldByMigration

@@ -64,7 +64,7 @@ package struct StoreMigrations {
 
     package var gate: DefinitionGate { replica.shared.gate }
 
-    /// Refuses the clients' writes to these tables from now on, and to no others. Until the hold is final, DDL is refused too.
+    /// Refuses the clients' writes to these tables from now on, and to no others. While any table is held, DDL is refused too.
     package func hold(tables ids: [String], isFinal: Bool = true) {
         replica.shared.isHoldFinal = isFinal
         replica.shared.heldTables = BytewiseSet(ids.filter { replica.options.builtIn.entry(named: $0) == nil })

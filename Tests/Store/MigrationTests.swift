@@ -422,6 +422,7 @@ import Testing
         b.migrations.hold(tables: [try #require(b.declaredSchema().table(named: "users")).id])
         try b.run("INSERT INTO other VALUES (1)", "SELECT * FROM users")
         #expect(throws: StoreError.heldByMigration) { try b.run("INSERT INTO other VALUES (2)", "DELETE FROM users") }
+        #expect(throws: StoreError.heldByMigration) { try b.run("ALTER TABLE users ADD COLUMN phone TEXT") }
         #expect(
             try [IntervalSet(), IntervalSet(1...created), IntervalSet(1...written)].map { try b.migrations.missed(by: $0) } == [
                 .migration, .writes, .nothing,

@@ -106,3 +106,17 @@ def test_held_child(workspace: Workspace) -> None:
         check("ERROR" not in migration("INSERT INTO django_migrations VALUES (1); COMMIT"), "the commit")
         check(insert.result().status != 200, "the insert has succeeded")
     check_equal(hosts.psql("SELECT count(*) FROM orders", node=1), "0", "the orphans")
+
+
+def test_held_ddl(workspace: Workspace) -> None:
+    """DDL that a migration has held changes the table that replaces the old one."""
+    hosts = start(workspace)
+    copy = "BEGIN; CREATE TABLE copy (id int PRIMARY KEY, item int); INSERT INTO copy SELECT * FROM orders"
+    with tool(hosts.ports[0]) as migration, concurrent.futures.ThreadPoolExecutor() as pool:
+        check("ERROR" not in migration(copy), "the copy")
+        ddl = pool.submit(hosts.agents[1].client(60).transact, ["ALTER TABLE orders ADD COLUMN note TEXT"])
+        time.sleep(0.5)
+        check("ERROR" not in migration("DROP TABLE orders; ALTER TABLE copy RENAME TO orders; COMMIT"), "the commit")
+        check_equal(ddl.result().status, 200, "the status of the DDL")
+    shared_schema.wait_for_content(hosts.agents, "both changes")
+    check_equal(hosts.psql("SELECT count(note) FROM orders", node=1), "0", "the new column")

@@ -94,6 +94,8 @@ extension Store {
         catchUp.begin(options)
         replica.clusterRecordRevision += 1
         replica.noticeSchemaRecords()
+        // The rows may include those of a migration.
+        if replica.shared.isActive { replica.countMigration() }
         // The changes must be returned even if this fails. The next merge reads the pauses again.
         if catalog.hasPauses { try? replica.readPauses() }
         return ledger.actors.flatMap { actor in

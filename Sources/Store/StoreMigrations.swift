@@ -43,7 +43,7 @@ package struct StoreMigrations {
         if replica.shared.isActive { try MigrationLease(replica: replica).takeFirst(terms) }
     }
 
-    /// Grows with each commit that merges a peer's migration, or converts a column here.
+    /// Grows with each commit that merges a peer's migration, installs a snapshot, or converts a column here.
     package var count: UInt64 { replica.shared.migrations }
 
     package var versionTables: [String] { replica.options.sharedSchema.versionTables }

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import signal
 import time
 from collections.abc import Callable, Iterator
 
@@ -9,7 +10,7 @@ import postgres_clients
 import postgres_server
 import shared_schema
 from postgres_dialogues import converse
-from support import Workspace, check, check_equal
+from support import Workspace, check, check_equal, wait_until
 
 MIGRATE = "BEGIN; UPDATE items SET price = price * 100; INSERT INTO django_migrations VALUES ({}); COMMIT"
 READ = "SELECT id FROM django_migrations"
@@ -94,6 +95,27 @@ def test_caught_refusal(workspace: Workspace) -> None:
         for sql in ("SET patina.migration = off", "INSERT INTO items VALUES (2, 0)"):
             check("ERROR" not in second(sql), f"{sql} after the refusal")
     check_equal(hosts.psql("SELECT price FROM items WHERE id = 1", node=1), "500", "the price")
+
+
+def test_migration_in_a_snapshot(workspace: Workspace) -> None:
+    """A tool that has read its version table on a returning host is refused if the migration then arrives in a snapshot."""
+    hosts = start(workspace)
+    source, returning = hosts.agents
+    hosts.psql("CREATE TABLE bulk (id int PRIMARY KEY, filler text)")
+    shared_schema.wait_for_content(hosts.agents, "the table")
+    returning.terminate()
+    returning.configure("perf", "copy_above_mb = 1")
+    hosts.psql(*(f"INSERT INTO bulk SELECT {n}0 + g, repeat(md5(g::text), 3000) FROM generate_series(0, 9) g" for n in range(60)))
+    hosts.psql("SET patina.migration = force", MIGRATE.format(1))
+    source.started_process.send_signal(signal.SIGSTOP)
+    returning.start()
+    with tool(hosts.ports[1]) as second:
+        check("ERROR" not in second(READ), "the read")
+        source.started_process.send_signal(signal.SIGCONT)
+        wait_until(lambda: "snapshot installed" in returning.log_text(), 60, "the snapshot is installed")
+        wait_until(lambda: returning.client().request("GET", "/v1/ready").status == 200, 60, "the host is ready")
+        check("ERROR:40001" in second(MIGRATE.format(2)), "the second tool is refused")
+    check_equal(hosts.psql("SELECT price FROM items", node=1), "500", "the price")
 
 
 def test_held_child(workspace: Workspace) -> None:

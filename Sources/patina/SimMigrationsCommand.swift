@@ -66,10 +66,8 @@ extension MigrationFolder {
         let folder: MigrationFolder
         do { folder = try MigrationFolder(path) } catch {
             // Read as a schema file, a down section would be applied.
-            let isPlain = (files ?? []).allSatisfy {
-                !$0.path.hasSuffix(".down.sql") && (try? MigrationText.upPart(of: $0.text)) == $0.text
-            }
-            if isPlain, probe?.tables.isEmpty == false { return nil }
+            let isPlain = (files ?? []).allSatisfy { (try? MigrationText.upPart(of: $0.text)) == $0.text }
+            if isPlain, !hasMarkedNames(path), probe?.tables.isEmpty == false { return nil }
             throw Failure("the migrations in \(path) cannot be read: \(error.reason)", code: 2)
         }
         if !isDialectChosen, probe?.isSeed == false, !folder.migrations.contains(where: \.isMarked) { return nil }

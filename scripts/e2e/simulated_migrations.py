@@ -82,6 +82,21 @@ def test_layouts(workspace: Workspace) -> None:
         check(cause in refusal, refusal)
 
 
+def test_unknown_kinds(workspace: Workspace) -> None:
+    """A program is refused in a folder of its own too, and beside migrations that could be schema files."""
+    table = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY);"
+    for folder, files in {
+        "nested": {"1_a/up.sql": table, "2_b/migration.ts": ""},
+        "beside-up": {"1_a.up.sql": table, "2_b.mjs": ""},
+        "beside-flyway": {"V1__a.sql": table, "V2__b.java": ""},
+    }.items():
+        write(workspace, folder, files)
+        refusal = sim(workspace, "new", folder, expect=2).stderr
+        check("may be a migration" in refusal, refusal)
+    write(workspace, "notes", {"1_a/up.sql": table, "2_b/README.md": "", "tools/run.sh": ""})
+    sim(workspace, "new", "notes")
+
+
 def test_unknown_down_sections(workspace: Workspace) -> None:
     """What may reverse a migration is refused, in a folder, in one that could be schema files, and in the file of a fault."""
     doubtful = "CREATE TABLE t (id INTEGER NOT NULL PRIMARY KEY);\n-- == Rollback ==\nDROP TABLE IF EXISTS u;\n"

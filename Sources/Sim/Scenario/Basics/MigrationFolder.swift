@@ -24,8 +24,8 @@ package struct MigrationFolder: Sendable {
     }
 
     private static let (depthMaximum, filesMaximum) = (4, 10_000)
-    /// Notes, settings, data and editors' copies. A tool may run any other file that has a version.
-    private static let inertSuffixes = [".md", ".txt", ".conf", ".toml", ".json", ".csv", ".bak", ".orig", "~"]
+    /// Notes, settings, data, editors' copies and reversals. A tool may run any other file that has a version.
+    private static let inertSuffixes = [".md", ".txt", ".conf", ".toml", ".json", ".csv", ".bak", ".orig", "~", ".down.sql"]
 
     /// In the order in which they run.
     package private(set) var migrations: [Migration] = []
@@ -62,6 +62,13 @@ package struct MigrationFolder: Sendable {
     /// Whether a folder has an entry that is named like a migration.
     package static func hasVersions(_ path: String) -> Bool { FileAccess.names(in: path).contains { version(of: $0) != nil } }
 
+    /// True if the name of a file in the folder follows a tool's conventions beyond a leading number.
+    package static func hasMarkedNames(_ path: String) -> Bool {
+        FileAccess.names(in: path).contains { name in
+            name.hasSuffix(".up.sql") || name.hasSuffix(".down.sql") || name.first?.isNumber != true && version(of: name) != nil
+        }
+    }
+
     /// The position of the only migration with this name, path or version.
     func index(of word: String) -> Int? {
         let digits = word.hasPrefix("V") ? word.dropFirst() : word[...]
@@ -86,15 +93,26 @@ package struct MigrationFolder: Sendable {
             if let inner = ["migration.sql", "up.sql"].first(where: { !FileAccess.isMissing("\(root)/\(path)/\($0)") }) {
                 found.append((entry, "\(path)/\(inner)"))
             } else if FileAccess.isDirectory("\(root)/\(path)") {
+                let before = found.count
                 try find(in: path + "/", depth: depth + 1)
+                if found.count == before, Self.version(of: entry) != nil, !FileAccess.names(in: "\(root)/\(path)").allSatisfy(Self.isInert)
+                {
+                    throw Self.unknownKind(at: path)
+                }
             } else if lower.hasSuffix(".down.sql") {
                 hasDownFiles = true
             } else if lower.hasSuffix(".sql") {
                 found.append((String(entry.dropLast(lower.hasSuffix(".up.sql") ? 7 : 4)), path))
-            } else if Self.version(of: entry) != nil, !Self.inertSuffixes.contains(where: lower.hasSuffix) {
-                throw .init(reason: "\(path) may be a migration, and only .sql files can run here: use a copy of the folder with its SQL")
+            } else if Self.version(of: entry) != nil, !Self.isInert(entry) {
+                throw Self.unknownKind(at: path)
             }
         }
+    }
+
+    private static func isInert(_ name: String) -> Bool { inertSuffixes.contains(where: name.lowercased().hasSuffix) }
+
+    private static func unknownKind(at path: String) -> FileAccess.Failure {
+        .init(reason: "\(path) may be a migration, and only .sql files can run here: use a copy of the folder with its SQL")
     }
 
     /// Leaves out a file such as `1.undo.sql` or `1_a-down.sql`, whose path differs from another only in the direction.

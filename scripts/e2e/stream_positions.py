@@ -135,9 +135,14 @@ def test_replaced_column(workspace: Workspace) -> None:
 def test_redefined_column(workspace: Workspace) -> None:
     """A migration that changes values without writing rows ends a stream of updates on every host, and the feed names the table."""
     agents = shared_schema.cluster(workspace, 2)
-    agents[0].client().execute("CREATE TABLE s (id INTEGER NOT NULL PRIMARY KEY, a INTEGER, b INTEGER)", "INSERT INTO s VALUES (1, 1, 2)")
+    table = "CREATE TABLE s (id INTEGER NOT NULL PRIMARY KEY, a INTEGER, b INTEGER, g INTEGER AS (id * 2))"
+    agents[0].client().execute(table, "INSERT INTO s VALUES (1, 1, 2)")
     swap = ["RENAME COLUMN a TO aside", "RENAME COLUMN b TO a", "RENAME COLUMN aside TO b"]
-    for key, migration in enumerate((["ALTER a TYPE TEXT"], swap, ["DROP COLUMN a", "ADD COLUMN a INTEGER DEFAULT 5"]), 2):
+    migrations = [["ALTER a TYPE TEXT"], swap, ["DROP COLUMN a", "ADD COLUMN a INTEGER DEFAULT 5"]]
+    migrations.append(["DROP COLUMN g", "ADD COLUMN g INTEGER AS (id * 3)"])
+    # The next transaction could give the free name to another column.
+    migrations += [["DROP COLUMN a"], ["RENAME COLUMN b TO a"]]
+    for key, migration in enumerate(migrations, 2):
         shared_schema.wait_for_content(agents, "the table")
         with contextlib.ExitStack() as cleanup:
             responses, feeds = [], [cleanup.enter_context(feed(agent)) for agent in agents]

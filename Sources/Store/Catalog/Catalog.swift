@@ -205,7 +205,18 @@ final class Catalog {
         return TableDescription(
             id: id, name: shape.name, keying: shape.keying, keyColumns: keyColumns, columns: columns, recordNumbers: recordNumbers,
             recordColumns: registered.count, rowidName: shape.rowidName ?? "", isKeyBehindVirtual: shape.isKeyBehindVirtual,
-            declaration: declaration)
+            declaration: declaration, generated: generatedColumns(of: shape))
+    }
+
+    private static func generatedColumns(of shape: TableShape) -> [[UInt8]] {
+        let columns = shape.columns.filter { $0.kind != .ordinary }
+        guard !columns.isEmpty else { return [] }
+        let sql = Array(shape.sql.utf8)
+        let syntax = TableSyntax(sql)
+        return columns.map { column in
+            let clause = syntax.definition(of: column.name)?.clauses.first { $0.kind == .generated }
+            return Array("\(column.name) \(column.type) ".utf8) + sql[clause?.range ?? 0..<0]
+        }
     }
 }
 

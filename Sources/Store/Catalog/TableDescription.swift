@@ -37,6 +37,8 @@ struct TableDescription: Sendable {
     let rowidName: String
     /// The key is the rowid, and a virtual column was declared before it (`UnsentRows`).
     let isKeyBehindVirtual: Bool
+    /// The name, type and expression of each generated column.
+    let generated: [[UInt8]]
     let sql: TableSQL
 
     /// - Parameters:
@@ -44,13 +46,14 @@ struct TableDescription: Sendable {
     ///   - recordColumns: how many such numbers were ever assigned.
     init(
         id: Int64, name: String, keying: Keying, keyColumns: [KeyColumn], columns: [Column], recordNumbers: [Int], recordColumns: Int,
-        rowidName: String, isKeyBehindVirtual: Bool, declaration: DeclaredTable? = nil
+        rowidName: String, isKeyBehindVirtual: Bool, declaration: DeclaredTable? = nil, generated: [[UInt8]] = []
     ) {
         self.id = id
         self.name = name
         self.declaration = declaration
         wireID = declaration?.id ?? name
         self.keying = keying
+        self.generated = generated
         self.keyColumns = keyColumns
         self.columns = columns
         keyCapture = keyColumns.map { CaptureColumn(hook: $0.hook, affinity: $0.affinity, hasDefault: false) }
@@ -72,12 +75,12 @@ struct TableDescription: Sendable {
         sql = TableSQL(name: name, keying: keying, keys: keyColumns.map(\.name), columns: columns, rowid: rowidName)
     }
 
-    /// Whether each column name that an earlier definition also had still shows the same values.
+    /// Whether each column name of an earlier definition still shows the same values. A name that is gone does not, because a later
+    /// transaction can give it to another column.
     func keepsValues(of old: TableDescription) -> Bool {
-        columns.allSatisfy { new in
-            guard let before = old.columnNumbers[new.name].map({ old.columns[$0] }) else {
-                return !old.keyColumns.contains { $0.name === new.name }
-            }
+        guard keyColumns.map(\.name) === old.keyColumns.map(\.name), old.generated.allSatisfy(generated.contains) else { return false }
+        return old.columns.allSatisfy { before in
+            guard let new = columnNumbers[before.name].map({ columns[$0] }) else { return false }
             return before.wireID === new.wireID && before.affinity == new.affinity && before.defaultValue == new.defaultValue
         }
     }

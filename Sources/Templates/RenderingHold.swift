@@ -58,8 +58,6 @@ final class GuardedRenderer: TemplateDatabase {
     private var affecting: Set<RenderingHold> = []
     /// The last rendering failed while the agent was out of date, as `service` does if it finds no healthy instance then.
     private var failedWhileOutOfDate = false
-    /// The last rendering ended without any doubt, so the next need not ask before it starts.
-    private var wasCertain = false
     /// The agent did not know the rows of a query of the last rendering. No watch tells when that ends.
     private(set) var lackedRows = false
 
@@ -78,8 +76,9 @@ final class GuardedRenderer: TemplateDatabase {
 
     /// Call `TemplateRenderer.load` first.
     func render(_ renderer: TemplateRenderer, print: @escaping (String) -> Void) throws(TemplateError) -> Outcome {
-        let before = wasCertain ? [] : RenderingHold.all(asking: client)
-        (wasCertain, affecting, failedWhileOutOfDate, lackedRows) = (false, [], false, false)
+        // The agent may have restarted since the last rendering, and a hold may end between the queries and the second question.
+        let before = RenderingHold.all(asking: client)
+        (affecting, failedWhileOutOfDate, lackedRows) = ([], false, false)
         if before.contains(.notSynced) { return .held(.notSynced) }
         func applies(_ hold: RenderingHold) -> Bool {
             hold == .notSynced || (affecting.contains(hold) && TemplateOutput(renderer.rule).present != nil)
@@ -95,7 +94,6 @@ final class GuardedRenderer: TemplateDatabase {
             return .held(.outOfDate)
         }
         let after = RenderingHold.all(asking: client)
-        wasCertain = after.isEmpty
         return (after + before).first(where: applies).map { .held($0) } ?? .text(text)
     }
 

@@ -54,6 +54,7 @@ final class AgentDatabase: TemplateDatabase {
         var code: ErrorCode?
         do throws(AgentClientError) {
             let answer = try client.rows(of: statement, timeout: timeout, watch: id, code: &code)
+            defer { code = answer.errorCode }
             let result = QueryRows(columns: answer.columns, budget)
             while let row = try answer.next() {
                 result.append(row)
@@ -76,6 +77,12 @@ extension TemplateError {
     /// The run replaces it with an error that names the limit.
     static let overBudget = TemplateError("the rendering has reached a limit")
 
+    /// The errors that a query, its rows or the token's rights cause. Any other code is about the agent's state.
+    private static let queryErrors: [ErrorCode] = [
+        .syntaxError, .noSuchTable, .noSuchColumn, .invalidStatement, .invalidParameter, .datatypeMismatch, .limitExceeded, .forbidden,
+        .badRequest,
+    ]
+
     init(_ error: AgentClientError, code: ErrorCode?) {
         switch error {
         case .refused(_, 401, _):
@@ -84,6 +91,7 @@ extension TemplateError {
         case .lost(_, let reason): self.init(reason)
         default: self.init(error.description, isTemporary: error.isTemporary)
         }
+        if let code, !Self.queryErrors.contains(code) { isTemporary = true }
         (isMissingTable, lacksRows) = (code == .noSuchTable, code == .overloaded || code == .unavailable)
     }
 }
@@ -98,7 +106,7 @@ struct TemplateFunctions {
     let print: (String) -> Void
 
     /// - Parameter note: receives the full reason when a query fails. The script's own error is shorter.
-    func environment(note: @escaping (TemplateError) -> Void, imported: @escaping (String) -> Void) -> ScriptEnvironment {
+    func environment(note: @escaping (TemplateError) -> Void, willImport: @escaping (String) -> Void) -> ScriptEnvironment {
         var environment = ScriptEnvironment.system
         environment.budget = budget
         func hostname(_ arguments: [ScriptValue]) throws(ScriptHostError) -> ScriptValue? {
@@ -135,9 +143,8 @@ struct TemplateFunctions {
         environment.source = { [folders] name in
             for folder in folders {
                 let path = "\(folder)/\(name).rhai"
-                guard let text = try? TextFile.read(path) else { continue }
-                imported(path)
-                return text
+                willImport(path)
+                if let text = try? TextFile.read(path) { return text }
             }
             return nil
         }

@@ -8,7 +8,7 @@ final class TemplateRenderer {
     let rule: TemplateRule
     private let pool: ScriptMemoryPool?
     private var program: (text: String, program: ScriptProgram)?
-    /// The source files of the last rendering, with their state at that time.
+    /// The source files of the last rendering, with their state before it read them.
     private var files: [String: FileStamp] = [:]
 
     /// Warnings about constructs that are valid but probably unintended. Each position is reported once.
@@ -56,12 +56,11 @@ final class TemplateRenderer {
         let scope = ScriptScope()
         scope.set("__tpl_writer", .object(writer), isConstant: true)
         var refusal: TemplateError?
-        var imported: [String] = []
         let functions = TemplateFunctions(database: database, budget: budget, folders: folders, print: print)
         var environment = functions.environment(
-            note: { if refusal?.isTemporary != true { refusal = $0 } }, imported: { imported.append($0) })
+            note: { if refusal?.isTemporary != true { refusal = $0 } },
+            willImport: { [unowned self] path in files[path] = files[path] ?? FileStamp(path) })
         environment.remark = { [unowned self] text, position, module in warn(text, position, in: module) }
-        defer { for path in imported { files[path] = FileStamp(path) } }
         do {
             _ = try program.run(environment, scope: scope)
         } catch {

@@ -47,7 +47,7 @@ public struct TemplateRule: Hashable, Sendable {
 /// Why a template could not be rendered, as a message for its author.
 public struct TemplateError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
-    /// True if a retry may help, because the agent did not respond.
+    /// True if a retry may help, because the agent did not respond or could not finish a query.
     public var isTemporary = false
     /// The limit that the rendering reached, with its value: `seconds = 60`.
     public var limit: String?

@@ -6,6 +6,7 @@ import http.server
 import json
 import pathlib
 import random
+import signal
 import subprocess
 import threading
 import time
@@ -96,6 +97,56 @@ def test_time(workspace: Workspace) -> None:
         await_text(output, expected)
     agent.client().execute("UPDATE t SET n = unixepoch() - 3597 WHERE id = 1")
     await_text(output, "2;")
+
+
+def test_wiped_agent(workspace: Workspace) -> None:
+    """A file keeps its rows if a wiped agent finishes its first sync between the queries and the end of a rendering."""
+    peer, agent = workspace.cluster(2, schema=SCHEMA)
+    peer.client().execute("INSERT INTO t VALUES (1, 0, 'a')")
+    wait_until(lambda: agent.client().query("SELECT s FROM t"), 30, "the row has arrived")
+    seen = workspace.directory / "seen"
+    text = listing("SELECT s FROM t") + "<% sleep(3); %>\n"
+    follow(workspace, agent, "slow", text, f"sh -c 'cat {workspace.directory}/slow.out >>{seen}'")
+    wait_until(seen.exists, 30, "the command has run")
+    agent.terminate()
+    for path in agent.directory.glob("patina.db*"):
+        path.unlink()
+    peer.started_process.send_signal(signal.SIGSTOP)
+    agent.start()
+    # The template rests for 2 seconds after its slow rendering, and then begins the next.
+    time.sleep(3)
+    peer.started_process.send_signal(signal.SIGCONT)
+    time.sleep(3)
+    peer.client().execute("UPDATE t SET s = 'b'")
+    wait_until(lambda: "b;" in seen.read_text(), 60, "the file has the new value")
+    check_equal(set(seen.read_text().splitlines()), {"a;", "b;"}, "the files that the command saw")
+
+
+def test_import_edited_while_rendering(workspace: Workspace) -> None:
+    """A script that changes after a rendering has imported it causes another rendering."""
+    agent, script = Agent(workspace, "host", schema=SCHEMA).start(), workspace.directory / "part.rhai"
+    script.write_text('fn text() { "old" }')
+    output = follow(workspace, agent, "main", '<% import "part" as part; sleep(2); %><%= part::text() %>')
+    script.write_text('fn text() { "newer" }')
+    time.sleep(1.2)
+    script.write_text('fn text() { "the newest" }')
+    await_text(output, "the newest")
+
+
+def test_interrupted_query(workspace: Workspace) -> None:
+    """`try` catches the error of a bad row, but not that of a query which a stopping agent interrupts."""
+    agent = Agent(workspace, "host", schema=SCHEMA).start()
+    agent.client().execute("INSERT INTO t VALUES (1, 1, 'not JSON')")
+    query = "SELECT json_extract(s, '$.a') AS s, (SELECT sum(value) FROM generate_series(1, n)) FROM t"
+    output = follow(workspace, agent, "caught", "<% try { %>" + listing(query) + "<% } catch { %>failed<% } %>")
+    await_text(output, "failed")
+    agent.client().execute("""UPDATE t SET s = '{"a": 7}'""")
+    await_text(output, "7;")
+    agent.client().execute("UPDATE t SET n = 100000000000")
+    time.sleep(1)
+    agent.terminate()
+    time.sleep(1)
+    check_equal(output.read_text(), "7;", "the file after the agent has stopped")
 
 
 def test_agent_without_watches(workspace: Workspace) -> None:

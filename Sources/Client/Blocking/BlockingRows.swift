@@ -15,6 +15,9 @@ package final class BlockingRows {
         columns = reader.columns ?? []
     }
 
+    /// The code of the error line that ended the response.
+    package var errorCode: ErrorCode? { reader.errorCode }
+
     /// The next row, or nil after the last. Throws if the stream ends early.
     package func next() throws(AgentClientError) -> [Value]? {
         reader.isComplete ? nil : try reader.read(try response.line(place), place)

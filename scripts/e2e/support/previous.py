@@ -1,5 +1,6 @@
 """Builds the executable of an earlier commit."""
 
+import os
 import pathlib
 import subprocess
 import sys
@@ -20,6 +21,7 @@ def build(commit: str) -> pathlib.Path:
         subprocess.run(["git", "worktree", "prune"], cwd=ROOT, check=True)
         subprocess.run(["git", "worktree", "add", "--detach", "--quiet", directory, full.stdout.strip()], cwd=ROOT, check=True)
     print(f"building {commit}", flush=True)
-    subprocess.run(
-        ["swift", "build", "-c", "release", "--product", "patina", "--static-swift-stdlib"], cwd=directory, check=True, stdout=sys.stderr)
+    # Its own Makefile has the flags with which it was released. With others, Swift 6.3.1 crashes on b6794d96.
+    environment = {name: value for name, value in os.environ.items() if name not in ("MAKEFLAGS", "PATINA_COMMIT")}
+    subprocess.run(["make", "release"], cwd=directory, env=environment, check=True, stdout=sys.stderr)
     return executable

@@ -216,7 +216,7 @@ test-discovery: deps release ## Five agents under random deployments and faults 
 	@scripts/install-consul-programs.sh
 	python3 scripts/soak/discovery_faults.py --patina $(RELEASE) $(OPTIONS)
 
-test-fleet: deps ## 30 hosts from the Debian package in three regions go through the manual's procedures; needs root (45 minutes; OPTIONS="--help")
+test-fleet: deps ## Up to 30 hosts from the Debian package in three regions go through the manual's procedures; needs root (45 minutes; OPTIONS="--help")
 	@scripts/install-dependencies.sh --for packages mmdebstrap iproute2
 	@$(MAKE) --no-print-directory packages ONLY=debian
 	.venv/bin/python3 scripts/fleet/run.py --patina $(RELEASE) --package dist/patina_*deb$$(. /etc/os-release && echo $$VERSION_ID)_*.deb \

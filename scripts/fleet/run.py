@@ -27,7 +27,7 @@ from fleet import SEARCH_TIME, Fleet  # noqa: E402
 from ledger import Key  # noqa: E402
 from relay import Relay  # noqa: E402
 from schedule import PROCEDURES, UPGRADE, Schedule  # noqa: E402
-from support import Failure, check  # noqa: E402
+from support import Failure, check, cores  # noqa: E402
 from support.previous import build  # noqa: E402
 from support.processes import interrupt_on_stop_signals  # noqa: E402
 from system import ROOT, PackagingError  # noqa: E402
@@ -35,6 +35,8 @@ from usage import Meter  # noqa: E402
 from verdict import Rule  # noqa: E402
 from workers import Workers  # noqa: E402
 
+# Thirty hosts saturate two cores, so that the run would measure the machine.
+HOSTS, HOSTS_PER_CORE = 30, 9
 # The steady phase takes this share of the minutes, within these bounds in seconds.
 STEADY_SHARE, STEADY_SECONDS = 0.1, (20, 180)
 # systemd uses five. The rest is for ephemeral hosts and this machine.
@@ -49,7 +51,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--patina", type=path, default=ROOT / ".build/release/patina", help="the executable, which is packed unless --package is given")
     add("--package", type=path, help="the Debian package of that executable, from `make packages`")
     add("--previous", default="b6794d96", help="the commit from which hosts are upgraded, or an executable (default: %(default)s)")
-    add("--hosts", type=int, default=30, help="the number of permanent hosts, from 6 to 100 (default: %(default)s)")
+    add("--hosts", type=int, default=min(HOSTS, HOSTS_PER_CORE * cores()), help="the permanent hosts, from 6 to 100 (default: %(default)s)")
     add("--minutes", type=float, default=45, help="the run goes on until each procedure has happened once (default: %(default)s)")
     add("--seed", type=int, default=1, help="decides the procedures and the writes (default: %(default)s)")
     add("--rate", type=float, default=10, help="transactions a second, of all hosts together (default: %(default)s)")

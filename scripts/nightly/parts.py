@@ -125,7 +125,7 @@ def parts(settings: Settings, logs: pathlib.Path) -> list[Part]:
         Part("discovery", "Five agents under deployments and faults serve exactly the live instances",
              [make("test-discovery", OPTIONS=f"--seconds {max(90, count(600))} --seed {settings.first_seed}")], needs_root=True,
              needs_program="micromamba"),
-        Part("fleet", "Thirty hosts in three regions go through the manual's procedures, and the oracle notices removed rows",
+        Part("fleet", "Up to 30 hosts in three regions go through the manual's procedures, and the oracle notices removed rows",
              [make("test-fleet", PREVIOUS=previous, OPTIONS=f"--minutes {count(45)} --seed {settings.first_seed} --out {logs / 'fleet'}"),
               make("test-fleet", OPTIONS=f"--hosts 6 --minutes 1 --procedures --remove-rows --expect-loss --out {logs / 'fleet-loss'}")],
              needs_root=True),

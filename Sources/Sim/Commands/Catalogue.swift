@@ -5,7 +5,7 @@ import PatinaSimMeasures
 import PatinaSimScenario
 
 /// Generates the tables that `patina sim faults`, `patina sim checks` and related commands print. A test verifies that
-/// `docs/reference/scenarios.md` contains the same tables.
+/// `docs/reference/scenarios.md` contains excerpts of these tables.
 public enum Catalogue {
     // MARK: Faults
 

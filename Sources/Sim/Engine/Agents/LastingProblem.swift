@@ -2,7 +2,7 @@ import PatinaHost
 import PatinaSimMeasures
 import PatinaSimScenario
 
-/// A health problem that outlasts its cause. `testing-patina.md` lists the same ones.
+/// A health problem that outlasts its cause.
 struct LastingProblem {
     private let kind: HealthProblem.Kind
     /// The start of the subject.

@@ -2,8 +2,8 @@ import PatinaProtocol
 
 /// Defines a kind of fault: its name in scenarios, its specific keys, and how it is planned.
 ///
-/// To add a kind, add an entry to one of the lists in `all`, and a `FaultAction`. Parsing, the canonical form, error messages, `patina sim
-/// faults --list` and the table in `docs/reference/scenarios.md` are derived from the entry.
+/// To add a kind, add an entry to one of the lists in `all`, and a `FaultAction`. Parsing, the canonical form, error messages and
+/// `patina sim faults` are derived from the entry. If users need the kind, copy its row to `docs/reference/scenarios.md`.
 public struct FaultKind: Sendable {
     public let name: String
     /// A one-line description.

@@ -35,7 +35,7 @@ class Traffic:
         sent, messages = self._rates("membership.bytes_sent"), self._rates("membership.messages_sent")
         rows = [[f"{nodes:,}", figure(messages[nodes]), figure(sent[nodes]), f"{more:+.1%}"] for nodes, more in self._deviations().items()]
         missing = ", ".join(f"{nodes:,}" for nodes in self.sizes if nodes not in sent)
-        head = ["Nodes", "Messages per second", "Bytes per second", f"Change from the first row (limit {self.DEVIATION_MAXIMUM:.0%})"]
+        head = ["Nodes", "Messages per second", "Bytes per second", "Change from the first row"]
         return [
             "## What membership costs a node", "",
             "These figures come from the default propagation runs above, in which no node joins or leaves. They exclude QUIC overhead.", "",
@@ -106,7 +106,7 @@ class Return:
             return [*lines, f"- {self.simulator.why_missing(self.runs[0])}.", ""]
         head = [
             "Idle, bytes/s per node", "Peak, bytes/s per node", "Total extra bytes per node",
-            f"Equivalent seconds of idle traffic (limit {self.SECONDS_MAXIMUM})",
+            "Equivalent seconds of idle traffic",
         ]
         return [*lines, *table(head, [[figure(value) for value in (*figures, figures[2] / figures[0])]], ())]
 

@@ -172,7 +172,7 @@ class Strain:
         results = self._results()
         rows = [
             [
-                case, f"{nodes:,}", percentiles(result, "coverage"), str(self._bound(case, nodes)),
+                case, f"{nodes:,}", percentiles(result, "coverage"),
                 f"{result.metric('coverage.count'):,.0f} of {result.metric('transactions.acknowledged'):,.0f}",
                 f"{1 + result.metric('broadcast.rmr'):.2f}",
             ]
@@ -182,7 +182,7 @@ class Strain:
             "## Propagation with loss, crashes or many writers", "",
             "```sh", *{case: str(run) for (case, _), run in self.all.items()}.values(), "```", "",
             *table(
-                ["Conditions", "Nodes", "Last node, p50 / p99 ms", "p99 limit, ms", "Writes that reached all nodes", "Payloads per node"],
+                ["Conditions", "Nodes", "Last node, p50 / p99 ms", "Writes that reached all nodes", "Payloads per node"],
                 rows),
             *(f"- {key[0]}, {key[1]:,} nodes: {self.simulator.why_missing(run)}." for key, run in self.all.items() if key not in results),
             "",
@@ -283,7 +283,7 @@ class Agreement:
             for name, few, every, distance in self._rows()
         ]
         missing = [f"- `{run.settings[-1]}`: {self.simulator.why_missing(run)}." for run in self.runs if not self.simulator.result(run)]
-        head = ["Latency", "20 real stores, p50 / p99 ms", "200 real stores, p50 / p99 ms", f"KS distance (limit {self.DISTANCE_MAXIMUM})"]
+        head = ["Latency", "20 real stores, p50 / p99 ms", "200 real stores, p50 / p99 ms", "KS distance"]
         return [
             "## Accuracy of light nodes", "",
             *paragraph(

@@ -20,7 +20,7 @@ MAX_GUIDE_BYTES = 10_000
 # The aim is 450,000. Lower this limit whenever the manual shrinks.
 MAX_MANUAL_BYTES = 620_000
 # For the guides and the introductory pages together. Lower this limit too whenever a rule replaces exceptions.
-MAX_EXCEPTIONS = 60
+MAX_EXCEPTIONS = 45
 
 
 def exceptions(page: str) -> int:

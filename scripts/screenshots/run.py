@@ -10,14 +10,14 @@ import sys
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
 
 from browser import Page
-from harness import Workspace, run, wait_until
-from overview import host, opened, text
+from overview import opened, sees, text
+from support import Agent, Authority, Workspace, run, wait_until
 
-WIDTH, HEIGHT = 1000, 750
+WIDTH, HEIGHT = 1200, 1450
 SECONDS = 120
 HOSTS = {"ams-1": "ams", "ams-2": "ams", "iad-1": "iad", "iad-2": "iad", "syd-1": "syd"}
-SCHEMA = "CREATE TABLE services (host TEXT NOT NULL PRIMARY KEY, heartbeats INTEGER NOT NULL DEFAULT 0);"
-HEARTBEAT = "INSERT INTO services VALUES (?, 1) ON CONFLICT DO UPDATE SET heartbeats = heartbeats + 1"
+TABLE = "CREATE TABLE heartbeats (host TEXT NOT NULL PRIMARY KEY, beats INTEGER NOT NULL DEFAULT 0)"
+HEARTBEAT = "INSERT INTO heartbeats VALUES (?, 1) ON CONFLICT DO UPDATE SET beats = beats + 1"
 
 
 def save(page: Page, path: pathlib.Path, top: str = "html") -> None:
@@ -29,12 +29,32 @@ def save(page: Page, path: pathlib.Path, top: str = "html") -> None:
     print(f"{path}: {path.stat().st_size // 1024} KiB")
 
 
+def start(workspace: Workspace, name: str, region: str, authority: Authority) -> None:
+    agent = Agent(workspace, name, workspace.agents[:1], authority, schema="")
+    settings = agent.configuration.read_text()
+    additions = {"db": 'schema = "shared"', "api": "cluster_page = true", "gossip": f'host_name = "{name}"\nregion = "{region}"'}
+    for table, lines in additions.items():
+        settings = settings.replace(f"[{table}]\n", f"[{table}]\n{lines}\n")
+    agent.configuration.write_text(settings)
+    agent.start()
+
+
 def cluster_page(workspace: Workspace, path: pathlib.Path) -> None:
     authority = workspace.authority()
     for name, region in HOSTS.items():
-        host(workspace, name, region, workspace.agents, authority=authority, schema=SCHEMA)
+        start(workspace, name, region, authority)
     workspace.wait_for_members(workspace.agents, SECONDS)
-    with opened(workspace, f"http://127.0.0.1:{workspace.agents[0].api_port}/cluster") as page:
+    first = workspace.agents[0]
+    wait_until(lambda: first.cli("exec", TABLE, expect=None).returncode == 0, SECONDS, "the host accepts DDL", pause=0.2)
+    for agent in workspace.agents:
+        agent.cli("service", "register", "web", "--port", "8080")
+    for agent in workspace.agents[::2]:
+        agent.cli("service", "register", "api", "--port", "9000")
+    with opened(workspace, f"http://127.0.0.1:{first.api_port}/cluster") as page:
+        sees(page, "#verdict", "All is well")
+        sees(page, "#schema", r"(?s)\A(?!.*not in force).*CREATE TABLE heartbeats")
+        sees(page, "#service-list", r"api\s+3\s+3\s+3\s+web\s+5\s+5\s+5")
+
         def has_all_lags() -> bool:
             for agent in workspace.agents:
                 agent.client().execute([HEARTBEAT, [agent.name]])

@@ -13,7 +13,7 @@ struct Discovery: Sendable {
 
     private(set) var bootstrap: [Address]
     /// Members persisted by an earlier run. They are dropped once they are seen in this run.
-    private var persisted: [MemberRecord]
+    private(set) var persisted: [MemberRecord]
     /// Whether an earlier run had peers. Stays true when they are forgotten.
     private let hadPeers: Bool
     /// This node's address in that run. If the node is a clone, its original is there.

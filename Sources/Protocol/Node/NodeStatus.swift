@@ -35,7 +35,7 @@ extension Node {
         hasStoredFetchedVersions
             && sync.caughtUp.suffice(
                 among: membership.members, ledger, hasDifferences: !sync.peerDigests.differences.isEmpty,
-                bootstrap: membership.discovery.bootstrap.count, unheard: membership.unheard.count)
+                bootstrap: membership.discovery.bootstrap.count, persisted: membership.discovery.persisted)
     }
 
     /// The present members that answered no session while this node was catching up, and have sent it nothing since. Empty in a large

@@ -141,9 +141,9 @@ struct CaughtUpTracker: Sendable {
     /// - Parameters:
     ///   - hasDifferences: some peer has reported a digest that this node never had.
     ///   - bootstrap: the number of bootstrap addresses.
-    ///   - unheard: the number of members of the previous run that have not been seen in this one.
+    ///   - persisted: the members of the previous run.
     func suffice(
-        among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0, unheard: @autoclosure () -> Int = 0
+        among members: MemberTable, _ ledger: VersionLedger, hasDifferences: Bool, bootstrap: Int = 0, persisted: [MemberRecord] = []
     ) -> Bool {
         guard !peers.isEmpty else { return false }
         let level = peers.count { members.member($0.actor) != nil }
@@ -156,7 +156,7 @@ struct CaughtUpTracker: Sendable {
             expected = max(expected, bootstrap)
         }
         let isAmongStarters = doubtsStarters && witnesses > 0 && !peers.contains { $0.isWitness && $0.standing != .synced }
-        if isAmongStarters { expected += unheard() }
+        if isAmongStarters { expected += persisted.count { members.place(of: $0.actor) == nil } }
         guard level > 0, witnesses >= Self.wanted && !isAmongStarters || level >= min(expected, Self.wantedOfAny) else { return false }
         // Some peer has new versions, but none has reported how many yet.
         if behindSessions == 0, hasDifferences, refusedAt != nil || ledger.fingerprint == .zero { return false }

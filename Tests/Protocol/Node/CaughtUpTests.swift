@@ -101,7 +101,8 @@ import Testing
             }
             peers.heardDigest(at: .zero)
             peers.heardDigest(at: .zero + time)
-            return peers.suffice(among: members, VersionLedger(), hasDifferences: false, unheard: unheard)
+            let persisted = (1...4 + unheard).map(Sample.record)
+            return peers.suffice(among: members, VersionLedger(), hasDifferences: false, persisted: persisted)
         }
         let three = [SyncStanding](repeating: .synced, count: 3)
         #expect(!suffice(three, unheard: 0))

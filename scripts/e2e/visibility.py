@@ -178,7 +178,7 @@ def test_large_withheld_group(workspace: Workspace) -> None:
     first.start()
     second.start()
     wait_until(lambda: any("withholds" in each for each in status(second)["problems"]), 60, "the rows are withheld", pause=0.5)
-    first.cli("table", "resume", "accounts", "--wait", "60")
+    first.cli("table", "resume", "accounts", "--wait", "50")
     wait_until(lambda: second.client().scalar("SELECT count(*) FROM wide") > 0, 60, "the rows have arrived", pause=0.1)
     check_equal(second.client().query("SELECT a, b, count(*) FROM wide GROUP BY a, b"), [[2, 2, 140000]], "the rows")
     check("too many updates" not in second.log_text(), "a version was refused")

@@ -18,7 +18,7 @@ from conversion import Converter
 
 MAX_GUIDE_BYTES = 10_000
 # The aim is 450,000. Lower this limit whenever the manual shrinks.
-MAX_MANUAL_BYTES = 620_000
+MAX_MANUAL_BYTES = 560_000
 # For the guides and the introductory pages together. Lower this limit too whenever a rule replaces exceptions.
 MAX_EXCEPTIONS = 45
 

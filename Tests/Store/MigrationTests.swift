@@ -127,6 +127,21 @@ import Testing
         #expect(try cluster.b.text("SELECT id FROM x") == ["1"])
     }
 
+    @Test("migrations: DDL without rows does not count as applied while a snapshot keeps it from the tables", arguments: [false, true])
+    func ddlDuringSnapshot(isInstalled: Bool) throws {
+        let cluster = try Cluster("snapshot-ddl")
+        let (a, b) = (cluster.a, cluster.b)
+        _ = b.ask(.write(offset: 0, try a.makeCopy()))
+        let created = try a.run("CREATE TABLE x (id PRIMARY KEY)")
+        let version = try #require(created.version)
+        b.take(created.chunks)
+        try b.finishUpkeep()
+        #expect(try b.schemaInForce().tables.map(\.name) == ["users"] && !b.ledger.isComplete(a.actor, version))
+        _ = b.ask(isInstalled ? .install : .dropTaken)
+        try b.finishUpkeep()
+        #expect(try b.schemaInForce().tables.map(\.name) == ["users", "x"] && b.ledger.isComplete(a.actor, version))
+    }
+
     @Test("migrations: DDL waits with its rows for a paused table, and for another migration")
     func deferred() throws {
         let cluster = try Cluster("deferred")

@@ -117,7 +117,11 @@ extension ApplyBatch {
             (declarations, records) = (original, try winners(among: incoming.flatMap(\.records)))
             _ = declarations.update(records)
             let canMigrate = mayChangeTables && declarations.isShared
-            guard let place = incoming.firstIndex(where: { $0.hasRows && !(canMigrate && $0.fits(declarations, replica)) }) else { break }
+            func mustWait(_ version: IncomingDeclarations) -> Bool {
+                // The reconciler cannot take over while the tables must stay as they are.
+                version.hasRows ? !(canMigrate && version.fits(declarations, replica)) : version.hasDDL && !follower.mayChangeTables
+            }
+            guard let place = incoming.firstIndex(where: mustWait) else { break }
             let version = incoming.remove(at: place).version
             guard !canMigrate else { continue }
             replica.shared.mergeFailure = schema.failure ?? replica.shared.mergeFailure
@@ -133,8 +137,7 @@ extension ApplyBatch {
         schema.hasMigration = incoming.contains(where: \.isMigration)
         guard mayChangeTables, declarations.isShared else { return discards }
         // Without DDL, the rows are merged like any others, and subscribers get them one by one.
-        let hasDDL = incoming.contains { $0.records.contains { $0.kind == .schema } }
-        if !hasDDL, hasReviewed, replica.pendingTables(declarations).isEmpty { return discards }
+        if !incoming.contains(where: \.hasDDL), hasReviewed, replica.pendingTables(declarations).isEmpty { return discards }
         schema.expected = incoming.map(\.version)
         schema.written.formUnion(incoming.flatMap(\.tables).map { folded($0.name) })
         try changingSchema { batch throws(StoreError) in try batch.follow(declarations, with: follower) }

@@ -10,6 +10,7 @@ struct IncomingDeclarations {
     /// The version has written rows, even if all of them were overwritten since.
     private(set) var hasRows = false
 
+    var hasDDL: Bool { records.contains { $0.kind == .schema } }
     var isMigration: Bool { hasRows || records.contains { DiscardRecord.decode($0)?.isDismissal == false } }
 
     /// The chunks at the start of a version that are examined for records. The first ones are empty if their records were overwritten.

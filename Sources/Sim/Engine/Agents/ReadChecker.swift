@@ -70,7 +70,9 @@ final class ReadChecker {
         let waiting = store.waitingUpdates == 0 ? [] : (try? process.rows(of: Statement("SELECT key FROM __patina_held_rows"))) ?? []
         let waitingKeys = Set(waiting.compactMap(\.first))
         func isExempt(_ row: OracleRowName) -> Bool {
-            self.isExempt(row, in: ledger, maySplit: maySplit || waitingKeys.contains(.blob(PackedKey.encode(row.key))))
+            let isWaiting = waitingKeys.contains(.blob(PackedKey.encode(row.key)))
+            // The host cannot know that the insert is in none of its gaps. Meanwhile `?after` waits.
+            return isWaiting && !ledger.scattered.isEmpty || self.isExempt(row, in: ledger, maySplit: maySplit || isWaiting)
         }
         let checked = rows.filter { !isExempt($0) }
         findings.count(HostCheck.wholeTransactions.rawValue, occasions: UInt64(rows.count), judged: UInt64(checked.count))

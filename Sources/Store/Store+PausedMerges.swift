@@ -98,5 +98,5 @@ extension Store {
 
 extension Chunk {
     /// A drop must not overtake the copy that precedes it in its catch-up group.
-    fileprivate func staysInGroup(_ isSchemaShared: Bool) -> Bool { isSchemaShared && ties != .none && displacesData }
+    func staysInGroup(_ isSchemaShared: Bool) -> Bool { isSchemaShared && ties != .none && displacesData }
 }

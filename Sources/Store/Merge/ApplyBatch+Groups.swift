@@ -70,6 +70,8 @@ extension ApplyBatch {
             urgent.insert(IntervalSet(chunk.id.versions), of: chunk.id.actor)
         }
         for chunk in group.chunks {
+            // It would later be merged without its group.
+            if deferred.contains(chunk.id), chunk.staysInGroup(replica.catalog.isShared) { continue }
             // A reduced version is not deferred, because it would later be merged, and served to peers, without what overwrote it. Only a
             // thin chunk is, since other peers complete it.
             let staysInvisible = deferred.contains(chunk.id) && (chunk.ties != .reduced || thin.contains(chunk.id))

@@ -126,7 +126,8 @@ extension ApplyBatch {
             guard !canMigrate else { continue }
             replica.shared.mergeFailure = schema.failure ?? replica.shared.mergeFailure
             let reason = schema.failure.map { $0.isPassing || $0.detail != nil ? ": \($0)" : "" }.map { "failed and will be retried\($0)" }
-            schema.postponed[version] = .schemaMismatch("a migration that " + (reason ?? "waits for the rest of the shared schema"))
+            let awaited = follower.mayChangeTables ? "the rest of the shared schema" : "a snapshot transfer"
+            schema.postponed[version] = .schemaMismatch("a migration that " + (reason ?? "waits for \(awaited)"))
         }
         guard !incoming.isEmpty else { return nil }
         for version in incoming { _ = replica.crashGuard.admit(GuardedWork(version.version.actor, version: version.version.version)) }

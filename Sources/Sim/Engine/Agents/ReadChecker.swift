@@ -71,8 +71,7 @@ final class ReadChecker {
         let waitingKeys = Set(waiting.compactMap(\.first))
         func isExempt(_ row: OracleRowName) -> Bool {
             let isWaiting = waitingKeys.contains(.blob(PackedKey.encode(row.key)))
-            // The host cannot know that the insert is in none of its gaps. Meanwhile `?after` waits.
-            return isWaiting && !ledger.scattered.isEmpty || self.isExempt(row, in: ledger, maySplit: maySplit || isWaiting)
+            return self.isExempt(row, in: ledger, maySplit: maySplit || isWaiting) || isWaiting && mayAwaitGap(row, in: ledger, store)
         }
         let checked = rows.filter { !isExempt($0) }
         findings.count(HostCheck.wholeTransactions.rawValue, occasions: UInt64(rows.count), judged: UInt64(checked.count))
@@ -91,6 +90,16 @@ final class ReadChecker {
         return oracle.log.writes(of: row).contains { write in
             history.ambiguous.includes(write)
                 || (maySplit || history.endangered.includes(write)) && !ledger.isComplete(write.actor, write.version)
+        }
+    }
+
+    /// A host cannot know that an overwritten insert is in none of its gaps. It may wait, if `?after` waits for each write of the row.
+    private func mayAwaitGap(_ row: OracleRowName, in ledger: VersionLedger, _ store: Store) -> Bool {
+        guard ledger.scattered.contains(where: { ledger[$0]?.gaps.isEmpty == false }) else { return false }
+        return oracle.log.writes(of: row).allSatisfy { write in
+            var versions = VersionSets()
+            versions.insert(IntervalSet(write.version...write.version), of: write.actor)
+            return (try? store.hidesRows(of: versions)) == true
         }
     }
 

@@ -90,6 +90,15 @@ import Testing
         #expect(view.at(99, nil, .sound) == .trusted && !view.tracker.needsClock)
     }
 
+    @Test("standings: a host that restarts without being suspected is overdue only once its instances are not served")
+    func quickRestart() {
+        let view = View()
+        view.at(100, nil, .missing)
+        view.show(MemberChanges(rows: [Self.row(Self.peer, .alive, generation: 2)]), at: 100)
+        #expect(view.at(114) == .trusted && view.tracker.overdue(at: .zero + .seconds(114)).isEmpty)
+        #expect(view.at(115) == .failed && view.tracker.overdue(at: .zero + .seconds(115)).map(\.actor) == [Self.peer])
+    }
+
     @Test("standings: only a host that has dropped out waits for its versions, and the wait is limited")
     func gaps() {
         let view = View()

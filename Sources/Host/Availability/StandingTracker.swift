@@ -177,6 +177,11 @@ struct StandingTracker {
             .map { ($0.host.record.actor, $0.host.since) }
     }
 
+    /// Those of them that have been back for `patience`, and whose instances are not served.
+    func overdue(at now: Instant) -> [(actor: ActorID, since: Instant)] {
+        returned.filter { now - $0.since >= Self.patience && entries[$0.actor]?.host.standing.isServed == false }
+    }
+
     /// The members whose rows may show dead instances as passing. A restart of this node must not make it trust them again.
     var failingMembers: [ActorID] {
         waiting.sorted().filter { entries[$0]?.hasFailures == true }

@@ -159,10 +159,7 @@ final class StandingController: Controller {
                 + "host, and the other problems of both"
             return Symptom(.behind, text, about: "checks of \(actor)", age: now - since)
         }
-        let silent = tracker.returned.filter {
-            now - $0.since >= StandingTracker.patience && node.health(of: $0.actor)?.health.checks == nil
-        }
-        .map { actor, since in
+        let silent = tracker.overdue(at: now).filter { node.health(of: $0.actor)?.health.checks == nil }.map { actor, since in
             let text = "\(name(actor)) has not reported on its checks, so its instances are critical here: check its log and its links"
             return Symptom(.behind, text, about: "checks of \(actor)", age: now - since)
         }

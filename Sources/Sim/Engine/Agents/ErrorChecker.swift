@@ -18,9 +18,12 @@ final class ErrorChecker {
     private let mayRefuse: Bool
     /// Since when each process has given errors without a health problem.
     private var silent: [(processID: Int, since: Instant)?]
+    /// When each host last resumed a table. That outlasts the pause while the host waits for versions of a lost one.
+    private var resumingAt: [Instant]
 
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost]) {
         (self.findings, history, self.hosts, silent) = (findings, findings.history, hosts, hosts.map { _ in nil })
+        resumingAt = hosts.map { _ in .distantPast }
         mayRefuse = scenario.node.certificateSeconds != nil || scenario.hasAbsence(beyond: .tombstones)
     }
 
@@ -32,7 +35,8 @@ final class ErrorChecker {
         if error == nil || !problems.isEmpty || silent[host.index]?.processID != host.processID {
             silent[host.index] = (host.processID, now)
         }
-        let isDue = now - lastCause(at: host) >= Self.readyTime
+        if host.process?.store?.isResuming == true { resumingAt[host.index] = now }
+        let isDue = now - max(lastCause(at: host), resumingAt[host.index]) >= Self.readyTime
         findings.count(.errors, isInForce: isDue)
         guard let error, !host.isRemoved else { return }
         if isDue, !(mayRefuse && problems.contains { $0.subject != Symptom.catchingUpSubject }) {

@@ -224,6 +224,8 @@ extension Simulation {
         guard let failure = failure ?? host.process?.store?.failure else { return true }
         if disk.isDead {
             losePower(host, disk)
+            // A paused process notices it only after the fault has ended.
+            if host.heldDownBy == 0 { restartLater(host) }
             return true
         }
         crash(host)

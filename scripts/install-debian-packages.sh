@@ -74,6 +74,8 @@ clean_up() {
         echo "make deps: disabling the new service $service; the tests start their own"
         # The machine's own policy may have let it start.
         invoke-rc.d --quiet "$service" stop || echo "make deps: could not stop $service" >&2
+        # If it failed to start, systemd would call the whole machine degraded.
+        systemctl reset-failed "$service" 2>/dev/null
         # Configuring the package later would enable the service again.
         if ! update-rc.d "$service" disable || [[ ! $status =~ $CONFIGURED ]]; then
             echo "make deps: could not disable $service; the next run tries again, unless you delete $NEW_SERVICES" >&2

@@ -227,7 +227,7 @@ final class FaultHistory {
         for machine in machines {
             let index = machine.index
             if !machine.isRemoved { hosts[index].memberAt = now }
-            if machine.isRemoved || hasClone(machine) { hosts[index].trouble.extend(to: now) }
+            if machine.isRemoved || hasClone(machine) || cannotJoin(machine) { hosts[index].trouble.extend(to: now) }
             if machine.isStalled { hosts[index].trouble.extend(to: now, longestBackoff: Self.catchUpTime) }
             if !machine.diskFaults.isEmpty { hosts[index].faultyDisk.extend(to: now) }
             let rates = [machine.settings.machine.uplink, machine.settings.machine.downlink]
@@ -237,6 +237,15 @@ final class FaultHistory {
             if machine.isReady, machine.upSince < now { hosts[index].replacement = nil }
         }
         sampleLinks()
+    }
+
+    /// A wiped host knows only its bootstrap addresses. Its former peers find it by chance, unless they forget it first.
+    private func cannotJoin(_ host: SimulatedHost) -> Bool {
+        guard self[host].replacement == .wipe, !host.isFirst, host.process?.node.members.count == 1 else { return false }
+        let network = transport.network
+        return machines.filter { $0 !== host && host.bootstrap.contains($0.address) }.allSatisfy {
+            !$0.isUp || network.isCut(from: host.index, to: $0.index) || network.isCut(from: $0.index, to: host.index)
+        }
     }
 
     private func note(_ action: any FaultAction) {

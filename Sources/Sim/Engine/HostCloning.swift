@@ -57,6 +57,9 @@ struct HostCloning {
         if mutant == .twinStays { resolution.step = .renumber }
         if mutant == .twinForgets, resolution.step == .giveUpIdentity { resolution.floor = .max }
         if resolution.step == .giveUpIdentity { simulation.stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
+        if case let head = store.ledger.head(of: host.identity), floor < head {
+            simulation.agents?.history.reissues((floor + 1)...head, of: host.identity)
+        }
         do throws(StoreError) {
             switch try store.resolveClone(resolution) {
             case .identityGivenUp:

@@ -147,7 +147,9 @@ final class AgentChecks {
         if hosts[0].settings.acceptsLimits { findings.outcome.destroyedVersions = oracle.exemptDestroyed(among: history.endangered) }
         let lacking = oracle.exemptExpiredDeletions()
         // A clone reissues its writes in other versions, which may be among the refused ones.
-        if !lacking.isEmpty { referee.acknowledged.exempt(versions: history.ambiguous, andDeletedRows: false) }
+        for versions in [history.ambiguous, history.reissued] where !lacking.isEmpty {
+            referee.acknowledged.exempt(versions: versions, andDeletedRows: false)
+        }
         for node in lacking {
             findings.allow(.differences, ifReported: .unappliedWrites, by: [node], since: clock.now, "node:\(node) lacks transactions")
         }

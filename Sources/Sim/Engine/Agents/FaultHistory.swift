@@ -85,6 +85,8 @@ final class FaultHistory {
     private(set) var endangered = VersionSets()
     /// The version numbers that hosts used while they shared an actor ID.
     private(set) var ambiguous = VersionSets()
+    /// The versions whose writes a clone or its original has issued again. Some were written after the other had taken a new actor ID.
+    private(set) var reissued = VersionSets()
     private var active: [(firing: Int, action: any FaultAction)] = []
     private let machines: [SimulatedHost]
     private let transport: SimulatedTransport
@@ -200,6 +202,8 @@ final class FaultHistory {
     func wrote(_ version: UInt64, at host: SimulatedHost) {
         if hasClone(host) { ambiguous.insert(IntervalSet(version...version), of: host.identity) }
     }
+
+    func reissues(_ versions: ClosedRange<UInt64>, of actor: ActorID) { reissued.insert(IntervalSet(versions), of: actor) }
 
     private func endanger(versionsOf host: SimulatedHost) {
         guard let ledger = host.lastLedger.take() else { return }

@@ -57,12 +57,12 @@ struct HostCloning {
         if mutant == .twinStays { resolution.step = .renumber }
         if mutant == .twinForgets, resolution.step == .giveUpIdentity { resolution.floor = .max }
         if resolution.step == .giveUpIdentity { simulation.stores.origins.note(host.identity, store.ledger.head(of: host.identity)) }
-        if case let head = store.ledger.head(of: host.identity), floor < head {
-            simulation.agents?.history.reissues((floor + 1)...head, of: host.identity)
-        }
+        let (actor, head) = (host.identity, store.ledger.head(of: host.identity))
+        func noteReissue() { if floor < head { simulation.agents?.history.reissues((floor + 1)...head, of: actor) } }
         do throws(StoreError) {
             switch try store.resolveClone(resolution) {
             case .identityGivenUp:
+                noteReissue()
                 simulation.referee.acknowledged.renumbered(host: host.writer, above: floor)
                 simulation.crash(host)
                 simulation.referee.renumbered(host.identity, above: floor, in: simulation)
@@ -71,6 +71,7 @@ struct HostCloning {
                 simulation.restartLater(host)
             case .renumbered(let changes):
                 guard !changes.isEmpty else { return }
+                noteReissue()
                 simulation.oracle.noteSurvivors(of: host)
                 simulation.chargeSyncs(to: host)
                 simulation.deliver(.storeChanged(changes), to: host)

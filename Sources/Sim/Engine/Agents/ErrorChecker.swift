@@ -10,6 +10,8 @@ final class ErrorChecker {
     private static let readyTime = Duration.seconds(45)
     /// How much longer than its threshold of replication lag a host may take to report a problem.
     private static let reportTime = Duration.seconds(15)
+    /// How long the resumption of a table may wait for versions that do not arrive (`Sources/Store/merge-rules.md`).
+    private static let resumeTime = Duration.seconds(30)
 
     private let findings: AgentFindings
     private let history: FaultHistory
@@ -35,8 +37,9 @@ final class ErrorChecker {
         if error == nil || !problems.isEmpty || silent[host.index]?.processID != host.processID {
             silent[host.index] = (host.processID, now)
         }
-        if host.process?.store?.isResuming == true { resumingAt[host.index] = now }
-        let isDue = now - max(lastCause(at: host), resumingAt[host.index]) >= Self.readyTime
+        let cause = lastCause(at: host)
+        if host.process?.store?.isResuming == true { resumingAt[host.index] = min(now, cause + Self.resumeTime) }
+        let isDue = now - max(cause, resumingAt[host.index]) >= Self.readyTime
         findings.count(.errors, isInForce: isDue)
         guard let error, !host.isRemoved else { return }
         if isDue, !(mayRefuse && problems.contains { $0.subject != Symptom.catchingUpSubject }) {

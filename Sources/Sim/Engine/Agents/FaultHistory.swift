@@ -243,9 +243,11 @@ final class FaultHistory {
         sampleLinks()
     }
 
-    /// A wiped host knows only its bootstrap addresses. Its former peers find it by chance, unless they forget it first.
+    /// A wiped host knows only its bootstrap addresses. Its former peers look for it too, unless they soon forget it.
     private func cannotJoin(_ host: SimulatedHost) -> Bool {
-        guard self[host].replacement == .wipe, !host.isFirst, host.process?.node.members.count == 1 else { return false }
+        guard self[host].replacement == .wipe, !host.isFirst, host.process?.node.members.count == 1,
+            host.settings.membership.forgetDownAfter <= Outage.longestBackoff
+        else { return false }
         let network = transport.network
         return machines.filter { $0 !== host && host.bootstrap.contains($0.address) }.allSatisfy {
             !$0.isUp || network.isCut(from: host.index, to: $0.index) || network.isCut(from: $0.index, to: host.index)

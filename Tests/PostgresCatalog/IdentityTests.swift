@@ -53,6 +53,17 @@ struct IdentityTests {
         #expect(!ranges.contains { range in ranges.contains(where: range.overlaps) })
     }
 
+    /// With about a million possible first ranges, 300 nodes should all differ. Among the 4,096 starts of zones, about eight would not.
+    @Test func nodesThatKnowOnlyOtherNodesRarelyDrawTheSameRange() throws {
+        let rivals = (1_001...1_007).map { IdentityRival(ActorID(high: 7, low: $0)) }
+        let values = try (1...300 as ClosedRange<UInt64>).map { node in
+            let allocator = Disk().allocator(node)
+            allocator.update(rivals: rivals)
+            return try allocator.next(sequence(.regular))
+        }
+        #expect(Set(values).count == values.count)
+    }
+
     @Test func aNodeThatHasNotCaughtUpLeavesItsRangeOnlyIfItNeedsAValue() throws {
         let (disk, regular) = (Disk(), sequence(.regular))
         #expect(try disk.allocator(1, isFounder: true).next(regular) == 1)

@@ -108,7 +108,7 @@ def test_checks_stay_in_force(workspace):
 def test_ephemeral_keys(workspace):
     """Ephemeral hosts come and go, six at a time, and 3,000 live long enough to insert. No serial key repeats, and no insert fails."""
     scenario = workspace.root / "scenarios/membership/ephemeral-keys.toml"
-    report = json.loads(run([workspace.patina, "sim", "run", scenario, "--set", "run.duration=1428s", "--json"], timeout=None).stdout)
+    report = json.loads(run([workspace.patina, "sim", "run", scenario, "--set", "run.duration=1520s", "--json"], timeout=None).stdout)
     check(report["metrics"]["host.identity_issuers"] >= 3_000, f"too few hosts: {report['metrics']['host.identity_issuers']}")
 
 

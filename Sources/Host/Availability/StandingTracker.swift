@@ -177,7 +177,7 @@ struct StandingTracker {
             .map { ($0.host.record.actor, $0.host.since) }
     }
 
-    /// Those of them that have been back for `patience`, and whose instances are not served.
+    /// Those of them whose state has not changed for `patience`, and whose instances are not served.
     func overdue(at now: Instant) -> [(actor: ActorID, since: Instant)] {
         returned.filter { now - $0.since >= Self.patience && entries[$0.actor]?.host.standing.isServed == false }
     }

@@ -89,7 +89,7 @@ struct IdentityRanges {
         // The zones of absent nodes are used last.
         for rivals in [rivals, rivals.filter(\.isPresent)] {
             for from in start == lowest ? [lowest] : [start, lowest] {
-                guard let gap = firstGap(from: from, width, taken: taken, rivals: rivals) else { continue }
+                guard let gap = firstGap(from: from, width, taken: taken, rivals: rivals, keepsOffset: from != lowest) else { continue }
                 let end = min(gap.lowerBound + (previous?.size ?? width.unitSize), gap.upperBound)
                 let grows = previous.map { canGrow($0, to: gap.lowerBound, taken: taken) } ?? false
                 return IdentityRange(node: node, width: width, span: (grows ? previous?.span.lowerBound ?? 0 : gap.lowerBound)..<end)
@@ -114,8 +114,13 @@ struct IdentityRanges {
 
     /// The first unclaimed values in a zone of this node, in whole units from the one that has `value`.
     ///
-    /// - Parameter taken: sorted by their starts.
-    private func firstGap(from value: Int64, _ width: IdentityWidth, taken: [Range<Int64>], rivals: [IdentityRival]) -> Range<Int64>? {
+    /// - Parameters:
+    ///   - taken: sorted by their starts.
+    ///   - keepsOffset: a later zone is entered at the offset of `value`. Otherwise most random starts would end up at the few zone starts.
+    private func firstGap(
+        from value: Int64, _ width: IdentityWidth, taken: [Range<Int64>], rivals: [IdentityRival], keepsOffset: Bool = false
+    ) -> Range<Int64>? {
+        let offset = keepsOffset ? value % width.zoneSize / width.unitSize * width.unitSize : 0
         let avoided = Set(rivals.filter { !$0.features.contains(.standings) }.map { width.preferredBlock(of: $0.actor) })
         var (position, taken) = (max(value / width.unitSize * width.unitSize, width.blockSize), taken[...])
         while position <= width.maximum {
@@ -124,7 +129,7 @@ struct IdentityRanges {
                 position = max(position, (claim.upperBound + width.unitSize - 1) / width.unitSize * width.unitSize)
                 taken.removeFirst()
             } else if avoided.contains(position / width.blockSize) || !wins(zone, against: rivals) {
-                position = (zone + 1) * width.zoneSize
+                position = (zone + 1) * width.zoneSize + offset
             } else {
                 return position..<min((zone + 1) * width.zoneSize, taken.first?.lowerBound ?? .max)
             }

@@ -72,6 +72,34 @@ import Testing
         }
     }
 
+    @Test("claims: a host that has not caught up claims its own name with its row, and no other")
+    func beforeCatchUp() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            var view = HostView()
+            view.phase = .gaveUp
+            host.backend.availability.publish(view)
+            try await host.register(#"{"Name": "web"}"#)
+            try await registerExternal(host, "h")
+            #expect(try names(host, "SELECT node FROM consul_nodes") == ["h"] && healthy(host) == [])
+            // The member list is that of the previous run, and this member has become an external host since.
+            try host.tables.show(peer, host: "old", address: "10.0.0.2:1")
+            try await registerExternal(host, "old", service: "b")
+            #expect(try healthy(host) == ["old/b"])
+        }
+    }
+
+    @Test("claims: a host that restores its deleted services claims its name again")
+    func restoredServices() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.register(#"{"Name": "web"}"#)
+            try run(host, "DELETE FROM consul_services", "DELETE FROM consul_details", "INSERT INTO consul_nodes (node) VALUES ('h')")
+            await host.registry.reconcileRows(keepingStrays: true)
+            #expect(try names(host, "SELECT node FROM consul_services") == ["h"] && healthy(host) == [])
+        }
+    }
+
     @Test("claims: a registration deletes nothing if it has only the host, or if an unnamed member may be that host")
     func keptRows() async throws {
         try await withDefinitions { path in

@@ -14,6 +14,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     public var knownMembers: [Member] = []
     public var cluster: UInt16 = 0
     public let record = Record()
+    package let availability = AvailabilityBoard()
 
     public var onTransact: @Sendable ([Statement], Duration?) async throws(StoreError) -> TransactionOutcome = {
         (statements, _) async throws(StoreError) in ScriptedBackend.outcome(statements.count)

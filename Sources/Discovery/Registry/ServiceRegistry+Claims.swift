@@ -15,16 +15,21 @@ extension ServiceRegistry {
     /// A failure is not the caller's, because each round tries again.
     func claim(_ names: [String]) async {
         // Before the node has caught up, it may know neither the older members nor the existing claims.
-        guard !names.isEmpty, !isEnding, backend.mutant != .claimsIgnored, backend.availability.current.mayRepairCatalog,
-            await !hasOlderMembers()
-        else { return }
+        guard !names.isEmpty, !isEnding, backend.availability.current.mayRepairCatalog else { return }
         do throws(RegistryError) {
-            let missing = Set(names).subtracting(try await claimedNames()).sorted()
-            for part in missing.parts(of: Limits.statements) { try await write(part.map(AgentClaim.insertion)) }
-            if names.contains(rows.host) { hasClaimedName = true }
+            if try await writeClaims(names), names.contains(rows.host) { hasClaimedName = true }
         } catch {
             if !isEnding { backend.log(.warning, "failed to record which hosts run an agent", ["reason": "\(error)"]) }
         }
+    }
+
+    /// Returns false if the claims have to wait until all members are upgraded.
+    @discardableResult
+    private func writeClaims(_ names: [String]) async throws(RegistryError) -> Bool {
+        guard backend.mutant != .claimsIgnored, await !hasOlderMembers() else { return false }
+        let missing = Set(names).subtracting(try await claimedNames()).sorted()
+        for part in missing.parts(of: Limits.statements) { try await write(part.map(AgentClaim.insertion)) }
+        return true
     }
 
     func claimedNames() async throws(RegistryError) -> Set<String> { Set(try await select(AgentClaim.query, []).compactMap(\.first?.name)) }
@@ -37,7 +42,9 @@ extension ServiceRegistry {
     /// becomes an external host, without the services that its agent left behind.
     func settleClaim(of name: String, before changes: [ServiceRowChange]) async throws(RegistryError) {
         guard try await isClaimed(name) else {
-            if changes.contains(where: { $0.table == .nodes }), try await isMember(name) { await claim([name]) }
+            guard changes.contains(where: { $0.table == .nodes }) else { return }
+            // This host may be gone before it has caught up, so it does not wait. At worst, an older member defers the claim.
+            if name === rows.host { try await writeClaims([name]) } else if try await isMember(name) { await claim([name]) }
             return
         }
         guard changes.contains(where: { $0.table != .nodes }), name != rows.host, try await !isMember(name) else { return }

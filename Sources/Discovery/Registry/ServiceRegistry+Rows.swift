@@ -159,6 +159,8 @@ extension ServiceRegistry {
                 changes.append(rows.put(service))
             }
         }
+        // A peer that took this host for gone has deleted the claim together with the rows.
+        if wrong.contains(where: \.isMissing) { hasClaimedName = false }
         try await write(changes, isShown: false)
         for (id, result) in results { stored(result, of: id) }
     }

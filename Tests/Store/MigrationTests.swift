@@ -289,6 +289,18 @@ import Testing
         #expect(try b.unseenTexts() == ["users (1) name='missed'", "users (99) name=NULL cents=350", "users.name (1) name='missed'"])
     }
 
+    @Test("unseen writes: those that followed a conversion are not reported when a clone reissues its record")
+    func reissuedRecords() throws {
+        let cluster = try Cluster("reissued")
+        try cluster.a.run("ALTER TABLE users ALTER cents TYPE REAL", "UPDATE users SET cents = cents / 100.0")
+        try cluster.converge()
+        try cluster.b.run("UPDATE users SET cents = 9.5 WHERE id = 1")
+        try cluster.converge()
+        #expect(try cluster.a.reissue(above: 0) != nil)
+        try cluster.converge()
+        #expect(try cluster.a.unseenTexts() + cluster.b.unseenTexts() + cluster.c.unseenTexts() == [])
+    }
+
     @Test("unseen writes: the defaults that a host inserts while it still rebuilds the table are not reported")
     func defaults() throws {
         let cluster = try Cluster("defaults", rows: 60)

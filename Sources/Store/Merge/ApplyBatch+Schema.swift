@@ -169,11 +169,11 @@ extension ApplyBatch {
     private func reviewDiscards(
         _ records: [ClusterRecord], of incoming: [IncomingDeclarations], _ declarations: SchemaDeclarations, changesTables: Bool
     ) throws(StoreError) -> Discards {
-        let discards = Discards(try replica.discardRecords() + records.compactMap(DiscardRecord.decode), declarations)
+        // A clone reissues records that took effect long ago. Reviewing them again would take every write since then for an unseen one.
+        let new = records.compactMap(DiscardRecord.decode)
+        let discards = Discards(try replica.discardRecords() + new, declarations)
         var (subjects, known) = ([Discard.Subject](), Set<Discard.Subject>())
-        for record in incoming.flatMap(\.records).compactMap(DiscardRecord.decode) where !record.isDismissal {
-            subjects += record.discards.map(\.subject).filter { known.insert($0).inserted }
-        }
+        for record in new where !record.isDismissal { subjects += record.discards.map(\.subject).filter { known.insert($0).inserted } }
         try UnseenWrites(replica: replica).review(subjects, among: discards, changesTables: changesTables)
         for entry in subjects.compactMap({ discards[$0] }) where !entry.discard.hasLocalValues {
             // A concurrent drop may have made the archive already.

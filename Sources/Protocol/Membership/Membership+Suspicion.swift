@@ -102,9 +102,23 @@ extension Membership {
             confront(with: self.claim(about: place), into: &outputs)
             return prolong(actor, until: now + configuration.probePeriod * 2, into: &outputs)
         }
+        if !isLarge, !suspicion.isAsked, suspicion.marks.count <= 1, askWitnesses(into: &outputs) {
+            // Nobody has confirmed it, so others may reach the member, and gossip may have missed this node with the refutation.
+            suspicions.markAsked(actor)
+            return prolong(actor, until: now + configuration.probeTimeoutCap, into: &outputs)
+        }
         if chaos.point(.suspicionLate) { return prolong(actor, until: now + .milliseconds(500), into: &outputs) }
         let claim = MemberClaim(record: members[place].record, incarnation: members[place].incarnation, state: .down)
         adopt(claim, at: place, now: now, into: &outputs)
+    }
+
+    /// Compares the member list with the live members that were heard from last. Returns false if there are none.
+    private mutating func askWitnesses(into outputs: inout [Output]) -> Bool {
+        let witnesses = prober.recentSenders.compactMap { members.place(of: $0) }.filter { members[$0].state == .alive }
+        for place in witnesses {
+            send(.compare(view, attributes: attributesView), to: members[place].record.address, reliably: true, into: &outputs)
+        }
+        return !witnesses.isEmpty
     }
 
     /// Tells a suspect about its suspicion. It uses a ping, because even a member that has already refuted the claim acknowledges that.

@@ -9,7 +9,7 @@ struct Suspicion: Hashable, Sendable {
     let stretch: Int
     /// The suspicion is based only on a peer's member list, and only the suspect has been notified.
     var isPrivate = false
-    /// This node is overloaded and may have missed the refutation, so it has asked the suspect directly.
+    /// This node may have missed the refutation, and has asked for it.
     var isAsked = false
 }
 

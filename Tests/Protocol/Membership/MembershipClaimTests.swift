@@ -117,6 +117,21 @@ import Testing
         #expect(bench.fire(.suspicion(actor), after: .seconds(2)).isEmpty)
     }
 
+    @Test("suspicion: an unconfirmed one ends only after live members were asked for its refutation", arguments: [false, true])
+    func missedRefutation(wasRefuted: Bool) {
+        let bench = MembershipBench()
+        bench.meet(7)
+        let actor = Bench.record(7).actor
+        bench.receive(.gossip, from: 1, claims: [Bench.claim(7, .suspect, by: [1])])
+        let asked = bench.fire(.suspicion(actor), after: .seconds(5)).packets
+        #expect(asked.map(\.address) == [1, 6, 5].map { Bench.record($0).address })
+        #expect(asked.allSatisfy { if case .compare = $0.packet.body { true } else { false } })
+        #expect(bench.state(of: 7) == .suspect)
+        if wasRefuted { bench.receive(.gossip, from: 6, claims: [Bench.claim(7, .alive, incarnation: 1)]) }
+        bench.fire(.suspicion(actor), after: .milliseconds(500))
+        #expect(bench.state(of: 7) == (wasRefuted ? .alive : .down))
+    }
+
     @Test("suspicion: among few members as many confirmations are waited for as can come")
     func fewMembers() {
         let bench = MembershipBench()

@@ -176,6 +176,8 @@ import Testing
         let next = try #require(outputs.time(of: .suspicion(Bench.record(3).actor)))
         bench.now = next
         bench.handle(.deadlinePassed(.suspicion(Bench.record(3).actor)))
+        // Nobody has confirmed the suspicion, so the node asks first.
+        bench.fire(.suspicion(Bench.record(3).actor), after: .milliseconds(500))
         #expect(bench.state(of: 3) == .down)
     }
 

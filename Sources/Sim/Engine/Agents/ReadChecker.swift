@@ -93,10 +93,14 @@ final class ReadChecker {
         }
     }
 
-    /// A host cannot know that an overwritten insert is in none of its gaps. It may wait, if `?after` waits for each write of the row.
+    /// A host cannot know that an overwritten insert is in none of its gaps. It may wait, if `?after` waits for each remote write of the
+    /// row. A local insert is concurrent with those, and is shown alone until the next review merges them.
     private func mayAwaitGap(_ row: OracleRowName, in ledger: VersionLedger, _ store: Store) -> Bool {
-        guard ledger.scattered.contains(where: { ledger[$0]?.gaps.isEmpty == false }) else { return false }
-        return oracle.log.writes(of: row).allSatisfy { write in
+        let writes = oracle.log.writes(of: row)
+        let remote = writes.filter { $0.actor != store.actor }
+        guard remote.count < writes.count || ledger.scattered.contains(where: { ledger[$0]?.gaps.isEmpty == false }) else { return false }
+        guard !remote.isEmpty else { return false }
+        return remote.allSatisfy { write in
             var versions = VersionSets()
             versions.insert(IntervalSet(write.version...write.version), of: write.actor)
             return (try? store.hidesRows(of: versions)) == true

@@ -65,6 +65,34 @@ import Testing
         #expect(report.checks.contains { $0.name == HostCheck.recovery.rawValue && $0.detail.contains(detail) }, "\(report.failures)")
     }
 
+    @Test("recovery: the operator resumes a table whose pause failed to commit and survived the restart")
+    func failedPause() throws {
+        // The first pause creates the table of pauses, so that the second fails in its own commit.
+        let faults = """
+            { kind = "table-pause", select = "node:0", at = "3s", for = "1s" },
+            { kind = "disk-error", select = "node:0", operation = "sync", at = "6s", for = "10ms" },
+            { kind = "table-pause", select = "node:0", at = "6001ms", for = "9s" }
+            """
+        let simulation = try simulation(faults, "node.disk.synchronous=full")
+        #expect(problems(at: 1, after: 14, in: simulation).contains("table items"))
+        let report = simulation.run()
+        #expect(report.valid, "\(report.failures)")
+    }
+
+    @Test("recovery: versions that a full disk refused stop counting as lag once their writer has returned without them")
+    func unstoredAndLost() throws {
+        let faults = """
+            { kind = "disk-full", select = "node:1-2", at = "4s", for = "6s" },
+            { kind = "restore-backup", select = "node:0", age = "5s", at = "9s", for = "2s" }
+            """
+        let writes = """
+            workload=[{ kind = "upsert", rate = "5/s", at = "node:0", row = "40KiB", from = "5s", to = "8s" }, \
+            { kind = "upsert", rate = "1/s", from = "15s", to = "95s" }]
+            """
+        let report = try simulation(faults, writes, "run.duration=100s", "run.drain=80s", "node.checks.recovery=70s").run()
+        #expect(report.valid, "\(report.failures)")
+    }
+
     @Test("recovery: a problem that a fault explains passes, and every host writes")
     func explained() throws {
         let report = try simulation(#"{ kind = "clock-step", select = "node:1", by = "10s", at = "5s" }"#).run()

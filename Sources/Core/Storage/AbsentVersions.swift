@@ -53,6 +53,12 @@ public struct AbsentVersions: Sendable {
         return missing
     }
 
+    /// The versions of an actor that the store should have written, and that a peer is known to lack too.
+    package func unstoredAndShared(_ entry: LedgerEntry, of actor: ActorID) -> IntervalSet {
+        guard let unstored = unstored[actor], let shared = shared[actor] else { return IntervalSet() }
+        return entry.lacking(unstored.intersection(shared))
+    }
+
     /// The actors of which this node has versions or should have some, in ascending order.
     public func actors(beside ledger: VersionLedger) -> [ActorID] {
         let unknown = unstored.keys.filter { ledger[$0] == nil }

@@ -37,7 +37,7 @@ struct LostVersions: Sendable {
     }
 
     /// Like `review`, for a writer that is present. It has all that its current process wrote, but it may have returned from a backup
-    /// without the versions that an earlier process left unfinished.
+    /// without the versions that an earlier process left unfinished, or that this node has failed to store.
     ///
     /// - Parameters:
     ///   - floor: the current process uses the numbers above this one.
@@ -50,6 +50,8 @@ struct LostVersions: Sendable {
         let entry = ledger[actor] ?? LedgerEntry()
         let writtenOff = absent.writtenOff[actor] ?? IntervalSet()
         var suspects = entry.unfinished.intersection(IntervalSet(0...floor))
+        // A clone that has since taken another identity may have used numbers above the floor.
+        suspects.insert(absent.unstoredAndShared(entry, of: actor))
         if isOwn {
             suspects.insert(absent.missing(entry, of: actor))
             suspects.insert(entry.lacking(writtenOff))

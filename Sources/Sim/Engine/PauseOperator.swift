@@ -6,7 +6,13 @@ extension TablePauseAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for table in tables {
             let version = PauseOperator(simulation: simulation).togglePause(at: pausers) { (store, node) throws(StoreError) in
-                try store.pause(table, host: "node:\(node)")
+                do throws(StoreError) { return try store.pause(table, host: "node:\(node)") } catch {
+                    if error.isFatal {
+                        simulation.faultEffects.mark(firing)
+                        simulation.pausedTables.append(OperatorPause(table: table, version: nil, firing: firing, resumers: resumers))
+                    }
+                    throw error
+                }
             }
             guard let version else { continue }
             simulation.faultEffects.mark(firing)
@@ -26,7 +32,8 @@ extension TablePauseAction: SimulatedFault {
 /// A table that the simulated operator has paused.
 struct OperatorPause {
     let table: String
-    let version: ActorVersion
+    /// Nil if the commit failed. It may still survive the restart, so the operator resumes the table wherever it is paused.
+    let version: ActorVersion?
     let firing: Int
     let resumers: [Int]
     var isOver = false
@@ -47,7 +54,7 @@ struct PauseOperator {
             if let host = pause.resumedAt, !hosts[host].isRemoved { continue }
             simulation.referee.paused.end(pause.table)
             let nodes = (pause.resumers + hosts.indices.filter { !pause.resumers.contains($0) }).filter { !hosts[$0].isRemoved }
-            let knowing = nodes.filter { hosts[$0].ledger?.isComplete(pause.version.actor, pause.version.version) == true }
+            let knowing = nodes.filter { node in pause.version.flatMap { hosts[node].ledger?.isComplete($0.actor, $0.version) } == true }
             var resumer: Int?
             _ = togglePause(at: knowing.isEmpty ? nodes : knowing) { (store, node) throws(StoreError) in
                 guard resumer == nil else { return nil }

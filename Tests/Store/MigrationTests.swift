@@ -129,7 +129,7 @@ import Testing
 
     @Test("migrations: DDL without rows does not count as applied while a snapshot keeps it from the tables", arguments: [false, true])
     func ddlDuringSnapshot(isInstalled: Bool) throws {
-        let cluster = try Cluster("snapshot-ddl")
+        let cluster = try Cluster("snapshot-ddl-\(isInstalled)")
         let (a, b) = (cluster.a, cluster.b)
         _ = b.ask(.write(offset: 0, try a.makeCopy()))
         let created = try a.run("CREATE TABLE x (id PRIMARY KEY)")

@@ -6,6 +6,7 @@ import PatinaStore
 ///
 /// The manual allows it in two cases, if the status of one of the hosts reports it: two hosts have claimed the same range before they
 /// heard of each other, or a host's files were rolled back or copied, and it caught up with peers that lacked the later writes too.
+/// It also allows that a host draws, by chance, a range whose claim was lost with a database or a clone's identity.
 final class IdentityChecker {
     private struct Issue: Hashable {
         let sequence: String
@@ -14,7 +15,7 @@ final class IdentityChecker {
 
     private let findings: AgentFindings
     /// Never iterated.
-    private var issuers: [Issue: (host: Int, actor: ActorID, rollbacks: Int)] = [:]
+    private var issuers: [Issue: (host: SimulatedHost, actor: ActorID, rollbacks: Int)] = [:]
     /// The transaction that stored each value. Never iterated.
     private var inserts: [Issue: ActorVersion] = [:]
     /// Those that have issued a value. Never iterated.
@@ -23,6 +24,8 @@ final class IdentityChecker {
     private var instances: Set<ActorID> = []
     /// The process that has first used each range of an actor, by the range's first value. Never iterated.
     private var users: [ActorID: [Int64: [Int]]] = [:]
+    /// Whether each process took its first value from a range that it had drawn at random. Never iterated.
+    private var hasDrawn: [[Int]: Bool] = [:]
 
     init(_ findings: AgentFindings) { self.findings = findings }
 
@@ -58,26 +61,38 @@ final class IdentityChecker {
         }
     }
 
+    /// Whether the host's ranges follow from a random draw, and it knows of no other claim to the value.
+    private func isByChance(_ value: Int64, at host: SimulatedHost) -> Bool {
+        guard let identities = host.process?.agent?.identities else { return false }
+        let process = [host.index, host.processID]
+        let isDrawn = hasDrawn[process] ?? (identities.ownRanges.filter { !$0.isRetired }.map(\.values.lowerBound) == [value])
+        hasDrawn[process] = isDrawn
+        return isDrawn && identities.allRanges.count { $0.values.contains(value) } == 1
+    }
+
     func issued(_ value: Int64, of sequence: String, at host: SimulatedHost) {
         checkRange(of: value, at: host)
+        let isByChance = isByChance(value, at: host)
         findings.outcome.identities += 1
         if actors.insert(host.identity).inserted { findings.outcome.identityIssuers += 1 }
-        let issuer = (host.index, host.identity, host.rollbacks)
+        let issuer = (host, host.identity, host.rollbacks)
         let issue = Issue(sequence: sequence, value: value)
         // Nothing is left to collide with.
         let wasDestroyed = inserts.removeValue(forKey: issue).map(findings.history.endangered.includes) ?? false
-        findings.count(.identities, isInForce: !wasDestroyed)
-        guard let earlier = issuers.updateValue(issuer, forKey: issue), !wasDestroyed else { return }
-        let detail = "node:\(host.index) issued the value \(value) of \(sequence), which node:\(earlier.host) had issued before"
+        let earlier = issuers.updateValue(issuer, forKey: issue)
+        let isClaimLost = earlier.map { $0.host.identity != $0.actor || $0.host !== host && $0.actor == host.identity } ?? false
+        guard findings.count(.identities, isInForce: !wasDestroyed && !(isClaimLost && isByChance)), let earlier else { return }
+        let detail = "node:\(host.index) issued the value \(value) of \(sequence), which node:\(earlier.host.index) had issued before"
         if earlier.actor == host.identity {
             // A host that is ready has asked the peers that it could reach, but another one may have the lost writes.
             // One that has not caught up claims a new range at random, which may be one that the rollback has removed from its files.
             let isBlind = host.process?.core.controllers?.view.hasCaughtUp == false
             let couldNotKnow = host.isFirst || isBlind || host.isReady && findings.history.peersWorkSince(of: host) >= host.upSince
-            guard earlier.host == host.index, earlier.rollbacks < host.rollbacks, couldNotKnow else {
+            guard earlier.host === host, earlier.rollbacks < host.rollbacks, couldNotKnow else {
                 return findings.violated(.identities, detail)
             }
         }
-        findings.allow(.identities, ifReported: .repeatedIdentities, by: [earlier.host, host.index], since: findings.clock.now, detail)
+        let reporters = [earlier.host.index, host.index]
+        findings.allow(.identities, ifReported: .repeatedIdentities, by: reporters, since: findings.clock.now, detail)
     }
 }

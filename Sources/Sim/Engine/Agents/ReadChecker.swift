@@ -23,6 +23,8 @@ final class ReadChecker {
     /// With a tombstone retention, the transactions that hosts still wait for, oldest first, and those that they do not.
     private var recent: [(version: ActorVersion, at: Instant)] = []
     private var overdue = VersionSets()
+    /// For each process that had to split a catch-up, the transactions that existed then. Never iterated.
+    private var outrunning: [[Int]: VersionSets] = [:]
     private var hasFailed = false
 
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost], oracle: OracleChecker) {
@@ -39,9 +41,21 @@ final class ReadChecker {
         if scenario.node.machine.tombstoneRetention != nil { recent.append((version, findings.clock.now)) }
     }
 
-    /// Whether a host may show a transaction before the later ones that have overwritten parts of it, because it lacks one that is a
-    /// quarter of the tombstone retention old (`docs/getting-started/consistency.md`).
-    func maySplit(at host: SimulatedHost) -> Bool {
+    /// Whether a host may show a transaction before the later ones that have overwritten parts of it
+    /// (`docs/getting-started/consistency.md`).
+    func maySplit(at host: SimulatedHost) -> Bool { isOutrun(host) || lacksOldTransaction(host) }
+
+    /// The host has reached a limit of catching up, and still lacks a transaction from that time.
+    private func isOutrun(_ host: SimulatedHost) -> Bool {
+        guard host.process?.node.hasSplitGroups == true else { return false }
+        let process = [host.index, host.processID]
+        let existing = outrunning[process] ?? hosts.compactMap(\.ledger).reduce(into: VersionSets()) { $0.insert($1.completeVersions) }
+        outrunning[process] = existing
+        return host.ledger?.hasApplied(existing) == false
+    }
+
+    /// The host lacks a transaction that is a quarter of the tombstone retention old.
+    private func lacksOldTransaction(_ host: SimulatedHost) -> Bool {
         guard let retention = scenario.node.machine.tombstoneRetention else { return false }
         // The host dates it by the clocks, which may differ.
         let aged = recent.prefix { findings.clock.now - $0.at >= retention / 4 - Self.clockError }

@@ -177,8 +177,8 @@ extension Simulation {
     private func restore(
         _ host: SimulatedHost, _ disk: SimulatedDisk, from copy: DiskCopy?, _ reservation: DiskFault.Reservation, renewsActor: Bool
     ) {
-        guard let backup = copy?.files, backup[DiskFault.File.database.path] != nil else {
-            // The disk was empty at the time of the backup, so the new database gets a new actor ID.
+        guard let backup = copy?.files, backup[DiskFault.File.database.path]?.isEmpty == false else {
+            // The disk was empty at the time of the backup, or too full to create a database, so the new one gets a new actor ID.
             return wipe(disk, of: host)
         }
         host.writer += hosts.count

@@ -1,3 +1,4 @@
+import PatinaHost
 import PatinaProtocol
 import PatinaSimMeasures
 import PatinaStore
@@ -61,18 +62,27 @@ final class IdentityChecker {
         }
     }
 
-    /// Whether the host's ranges follow from a random draw, and it knows of no other claim to the value.
-    private func isByChance(_ value: Int64, at host: SimulatedHost) -> Bool {
-        guard let identities = host.process?.agent?.identities else { return false }
+    /// Whether the process began with a random `smallint` range. Wider types make it too unlikely that two draws are the same.
+    private func hasDrawnSmallRange(issuing value: Int64, at host: SimulatedHost) -> Bool {
         let process = [host.index, host.processID]
-        let isDrawn = hasDrawn[process] ?? (identities.ownRanges.filter { !$0.isRetired }.map(\.values.lowerBound) == [value])
+        if let known = hasDrawn[process] { return known }
+        let usable = host.process?.agent?.identities.ownRanges.filter { !$0.isRetired } ?? []
+        let isDrawn = usable.map(\.values.lowerBound) == [value] && usable[0].width == .small && value >= IdentityWidth.small.blockSize
         hasDrawn[process] = isDrawn
-        return isDrawn && identities.allRanges.count { $0.values.contains(value) } == 1
+        return isDrawn
+    }
+
+    /// Whether the earlier issuer is the host's clone, or has been replaced before its claim reached the host.
+    private func isClaimLost(_ value: Int64, of actor: ActorID, on machine: SimulatedHost, at host: SimulatedHost) -> Bool {
+        guard actor != host.identity else { return machine !== host }
+        guard machine.identity != actor, let records = try? host.process?.store?.clusterRecords(of: .identityRanges) else { return false }
+        let text = String(decoding: records.first { $0.key == actor.hexadecimal }?.value ?? [], as: UTF8.self)
+        return !IdentityRange.decode(text, node: actor).contains { $0.values.contains(value) }
     }
 
     func issued(_ value: Int64, of sequence: String, at host: SimulatedHost) {
         checkRange(of: value, at: host)
-        let isByChance = isByChance(value, at: host)
+        let isDrawn = hasDrawnSmallRange(issuing: value, at: host)
         findings.outcome.identities += 1
         if actors.insert(host.identity).inserted { findings.outcome.identityIssuers += 1 }
         let issuer = (host, host.identity, host.rollbacks)
@@ -80,8 +90,8 @@ final class IdentityChecker {
         // Nothing is left to collide with.
         let wasDestroyed = inserts.removeValue(forKey: issue).map(findings.history.endangered.includes) ?? false
         let earlier = issuers.updateValue(issuer, forKey: issue)
-        let isClaimLost = earlier.map { $0.host.identity != $0.actor || $0.host !== host && $0.actor == host.identity } ?? false
-        guard findings.count(.identities, isInForce: !wasDestroyed && !(isClaimLost && isByChance)), let earlier else { return }
+        let isByChance = isDrawn && earlier.map { isClaimLost(value, of: $0.actor, on: $0.host, at: host) } == true
+        guard findings.count(.identities, isInForce: !wasDestroyed && !isByChance), let earlier else { return }
         let detail = "node:\(host.index) issued the value \(value) of \(sequence), which node:\(earlier.host.index) had issued before"
         if earlier.actor == host.identity {
             // A host that is ready has asked the peers that it could reach, but another one may have the lost writes.

@@ -23,8 +23,8 @@ final class ReadChecker {
     /// With a tombstone retention, the transactions that hosts still wait for, oldest first, and those that they do not.
     private var recent: [(version: ActorVersion, at: Instant)] = []
     private var overdue = VersionSets()
-    /// For each process that had to split a catch-up, the transactions that existed then. Never iterated.
-    private var outrunning: [[Int]: VersionSets] = [:]
+    /// For each process that had to split a catch-up, when it first did, and the transactions that existed then. Never iterated.
+    private var splits: [[Int]: (at: Instant, existing: VersionSets)] = [:]
     private var hasFailed = false
 
     init(_ findings: AgentFindings, scenario: Scenario, hosts: [SimulatedHost], oracle: OracleChecker) {
@@ -45,13 +45,14 @@ final class ReadChecker {
     /// (`docs/getting-started/consistency.md`).
     func maySplit(at host: SimulatedHost) -> Bool { isOutrun(host) || lacksOldTransaction(host) }
 
-    /// The host has reached a limit of catching up, and still lacks a transaction from that time.
+    /// The host has just reached a limit of catching up, and still lacks a transaction from that time.
     private func isOutrun(_ host: SimulatedHost) -> Bool {
         guard host.process?.node.hasSplitGroups == true else { return false }
         let process = [host.index, host.processID]
-        let existing = outrunning[process] ?? hosts.compactMap(\.ledger).reduce(into: VersionSets()) { $0.insert($1.completeVersions) }
-        outrunning[process] = existing
-        return host.ledger?.hasApplied(existing) == false
+        func existing() -> VersionSets { hosts.compactMap(\.ledger).reduce(into: VersionSets()) { $0.insert($1.completeVersions) } }
+        let split = splits[process] ?? (findings.clock.now, existing())
+        splits[process] = split
+        return !history.isPast(split.at) && host.ledger?.hasApplied(split.existing) == false
     }
 
     /// The host lacks a transaction that is a quarter of the tombstone retention old.

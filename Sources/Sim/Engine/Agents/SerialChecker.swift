@@ -99,9 +99,14 @@ final class SerialChecker {
                 !doubtful.contains(.migration) && !doubtful.contains(.additive) && !oracle.isAmbiguous && !history.hasExpiredTombstones
             guard findings.count(.serialMigrations, isInForce: isInForce) else { return }
             let tables = try store.declaredSchema().visibleTables.filter { $0.name.hasPrefix(MigrationGrammar.prefix) }
-            let expected = oracle.content
+            var expected = oracle.content
             let found = try SerialOracle.Content(tables: tables.map { ($0.name, $0.columns.map(\.name)) }) { sql throws(StoreError) in
                 try process.rows(of: Statement(sql))
+            }
+            if let order = oracle.otherOrder {
+                let other = try SerialOracle(order).content
+                let isExplained = found.differences(from: other).allSatisfy { mark in reported.contains { $0.mark == mark } }
+                if other.tables == found.tables, isExplained { expected = other }
             }
             guard found.tables == expected.tables else { return differs("the tables", found.tables, expected.tables, mark: nil) }
             let doubtfulWrites = doubtful.count { if case .write = $0 { true } else { false } }

@@ -39,12 +39,17 @@ struct SerialOracle {
 
         var marks: [Int] { rows.keys.sorted() }
 
+        /// The marks whose rows differ.
+        func differences(from other: Content) -> [Int] { Set(marks + other.marks).sorted().filter { self[$0] != other[$0] } }
+
         subscript(mark: Int) -> [String] { rows[mark]?.sorted() ?? [] }
     }
 
     let content: Content
     /// Additive DDL had to run after a migration that it had not seen. Its names may mean other tables then.
     private(set) var isAmbiguous = false
+    /// Another serial order, in which a migration that has failed runs before the rename of a column that it had not seen.
+    private(set) var otherOrder: [Commit]?
 
     /// - Parameter commits: in the order in which they happened.
     init(_ commits: [Commit]) throws(StoreError) {
@@ -68,6 +73,11 @@ struct SerialOracle {
             } catch {
                 // A migration that has run twice fails here, as it would have in one database.
                 database.rollBack()
+                let (failed, earlier) = (commits[place], commits[..<place])
+                let unseen = earlier.filter { !failed.saw($0) }
+                let missesRename = unseen.contains { $0.transaction.plainStatements.contains { $0.contains(" RENAME COLUMN ") } }
+                guard otherOrder == nil, failed.transaction.kind == .migration, missesRename else { continue }
+                otherOrder = earlier.filter(failed.saw) + [failed] + unseen + commits[(place + 1)...]
             }
         }
         func query(_ sql: String) throws(StoreError) -> [[Value]] {

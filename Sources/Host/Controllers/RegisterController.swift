@@ -67,7 +67,7 @@ package final class RegisterController: Controller {
             let new = history.known.note(lost: versions, of: writer)
             guard let first = new.min, let last = new.max else { return }
             context.log(
-                .warning, "transactions were lost with their host: no member received them completely",
+                .warning, "transactions were lost with their host, unless a member that is down has them",
                 [
                     "host": history.known.hosts[writer]?.name ?? "", "actor": "\(writer)", "count": "\(new.count)",
                     "versions": first == last ? "\(first)" : "\(first) to \(last)",

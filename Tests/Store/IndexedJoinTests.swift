@@ -1,5 +1,5 @@
-// Goal: an index on an expression or a virtual column does not change the result of an outer join.
-// Method: joins that search such an index, and that have several unmatched rows.
+// Goal: an index on an expression or a virtual column does not change the result of a join.
+// Method: joins that search such an index, with several unmatched rows or with a constant for the indexed column.
 
 import PatinaSQLite
 import Testing
@@ -14,26 +14,24 @@ import Testing
         CREATE INDEX by_column ON b (doubled);
         """
 
-    @Test(
-        "outer joins: each unmatched row has its own indexed value", arguments: ["RIGHT", "FULL", "right -- all of b\nouter"],
-        ["b.n * 2", "b.doubled"])
+    @Test("outer joins: each unmatched row has its own indexed value", arguments: ["RIGHT", "FULL"], ["b.n * 2", "b.doubled"])
     func unmatchedRows(join: String, indexed: String) throws {
         let store = try StoreHarness("indexed-join-\(join.count)-\(indexed.count)").store(1, schema: Self.schema)
         for sql in ["INSERT INTO a VALUES (1, 2)", "INSERT INTO b VALUES (1, 1), (2, 2), (3, 3)"] { _ = try store.run(sql) }
         #expect(try store.text("SELECT \(indexed) FROM a \(join) JOIN b ON a.n = \(indexed) ORDER BY b.id") == ["2", "4", "6"])
     }
 
-    @Test("outer joins: the result stays right when SQLite recompiles one, and other statements still read values from indexes")
-    func recompiled() throws {
+    @Test("joins: an indexed expression of a column that equals a constant finds its rows, also after SQLite has recompiled the join")
+    func constantColumn() throws {
         let connection = try Connection.scratch()
-        let rows = "INSERT INTO a VALUES (1, 2); INSERT INTO b VALUES (1, 1), (2, 2), (3, 3)"
-        for sql in (Self.schema + rows).split(separator: ";") { try connection.execute(String(sql)) }
-        let join = try connection.prepareUncached("SELECT sum(b.doubled) FROM a RIGHT JOIN b ON a.n = b.doubled")
-        let program = try connection.prepareUncached("EXPLAIN SELECT n * 2 FROM b ORDER BY n * 2")
-        var opcodes: [String] = []
-        while try program.step() { opcodes.append(program.text(1)) }
-        #expect(opcodes.contains("Column") && !opcodes.contains("Multiply"))
-        try connection.execute("ALTER TABLE a ADD COLUMN other")
-        #expect(try join.step() && join.integer(0) == 12)
+        try connection.execute("CREATE TABLE t (id INT PRIMARY KEY, s TEXT)")
+        try connection.execute("CREATE INDEX by_length ON t (length(s))")
+        try connection.execute("INSERT INTO t VALUES (1, 'a'), (2, 'ab'), (3, 'cd')")
+        let sql = "SELECT sum(b.id) FROM t b CROSS JOIN t a ON length(a.s) = length(b.s) WHERE a.s = 'ab'"
+        let (first, recompiled) = (try connection.prepareUncached(sql), try connection.prepareUncached(sql))
+        #expect(try first.step() && first.integer(0) == 5)
+        #expect(try !first.step())
+        try connection.execute("ALTER TABLE t ADD COLUMN other")
+        #expect(try recompiled.step() && recompiled.integer(0) == 5)
     }
 }

@@ -35,8 +35,6 @@ import PatinaCore
     package var corruptionDiagnoser: (any CorruptionDiagnoser)?
     package let interrupter: Interrupter
     private var isClosed = false
-    /// See `Connection+RightJoins.swift`.
-    var hasCompiledRightJoin = false
 
     /// The function that the guards of replicated tables call. Only Patina's connections define it, so a write from a plain `sqlite3` fails
     /// to compile, and the name in the error explains why.
@@ -87,6 +85,7 @@ import PatinaCore
         interrupter = Interrupter(opened)
         if !hasLookaside { _ = patina_sqlite3_db_config_lookaside(handle, 0, 0) }
         SQLiteLibrary.setRealDigits(on: handle)
+        SQLiteLibrary.disableIndexedExpressions(on: handle)
     }
 
     /// Opens a connection with SQLite's unmodified functions. Untrusted input can crash those, so the caller has to validate it first.
@@ -177,9 +176,9 @@ import PatinaCore
         let code = text.withUTF8 { buffer -> Int32 in
             buffer.withMemoryRebound(to: CChar.self) { characters -> Int32 in
                 var tail: UnsafePointer<CChar>?
-                let code = compile(
-                    characters.baseAddress, count: characters.count, flags: persistent ? UInt32(SQLITE_PREPARE_PERSISTENT) : 0,
-                    into: &statement, tail: &tail)
+                let code = sqlite3_prepare_v3(
+                    handle, characters.baseAddress, Int32(clamping: characters.count), persistent ? UInt32(SQLITE_PREPARE_PERSISTENT) : 0,
+                    &statement, &tail)
                 if let tail, let base = characters.baseAddress {
                     let offset = tail - base
                     if offset < characters.count { rest = characters[offset...].map { UInt8(bitPattern: $0) } }
@@ -202,7 +201,7 @@ import PatinaCore
             guard let base = bytes.baseAddress, offset < bytes.count else { return SQLITE_OK }
             let text = base.assumingMemoryBound(to: CChar.self)
             var tail: UnsafePointer<CChar>?
-            let code = compile(text + offset, count: bytes.count - offset, flags: 0, into: &statement, tail: &tail)
+            let code = sqlite3_prepare_v3(handle, text + offset, Int32(clamping: bytes.count - offset), 0, &statement, &tail)
             if let tail { end = tail - text }
             return code
         }

@@ -18,4 +18,9 @@ package enum SQLiteLibrary {
         // SQLITE_DBCONFIG_FP_DIGITS. An older header lacks the name, and an older library refuses the option.
         _ = patina_sqlite3_db_config_flag(database, 1_023, 15)
     }
+
+    /// Turns off `SQLITE_IndexedExpr`, which reads the value of an expression or a virtual column from an index, sometimes that of another
+    /// row: in a join whose column is also compared with a constant (seen in 3.53.4), and for the unmatched rows of a right join (3.40,
+    /// 3.46). Such indexes still serve searches and sorting. The bit is internal to SQLite, and `IndexedJoinTests` notice if it moves.
+    static func disableIndexedExpressions(on database: OpaquePointer) { patina_sqlite3_disable_optimizations(database, 0x0100_0000) }
 }

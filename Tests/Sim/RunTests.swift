@@ -23,8 +23,9 @@ import Testing
     }
 
     /// 2103: a copy gave new numbers to what the checker waited for. 2186: it forgot parts of versions, but not that they waited for a
-    /// schema. 2232: a backup had dropped a column that the checker took for kept.
-    @Test("runs: a seed of the swarm with schema changes that has failed once holds", arguments: [2103, 2186, 2232] as [UInt64])
+    /// schema. 2232: a backup had dropped a column that the checker took for kept. 387: all who knew a host without a live bootstrap host
+    /// were wiped.
+    @Test("runs: a seed of the swarm with schema changes that has failed once holds", arguments: [387, 2103, 2186, 2232] as [UInt64])
     func formerFailures(seed: UInt64) throws {
         let scenario = try Scenario.load(path: ScenarioLibrary.root + "smoke/swarm-changes.toml").drawn(seed: seed)
         let report = Simulation(scenario: scenario, seed: seed).run()

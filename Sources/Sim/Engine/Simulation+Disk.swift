@@ -78,7 +78,7 @@ extension Simulation {
             case .full: disk.faults.capacity = 0
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
-                let isSpared = action.losesNothing && !othersHaveAll(of: host, host.process?.store?.ledger)
+                let isSpared = action.losesNothing && (!othersHaveAll(of: host, host.process?.store?.ledger) || isSearching(host))
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
@@ -146,6 +146,13 @@ extension Simulation {
             }
             return rest.isEmpty
         }
+    }
+
+    /// True if the host has lost contact with one whose bootstrap hosts are gone for good. Its disk may be the last with that address.
+    private func isSearching(_ host: SimulatedHost) -> Bool {
+        let gone = faults.occurrences.flatMap(\.departingNodes).filter { !hosts[$0].isUp }.map { hosts[$0].address }
+        let reached = host.members.filter(\.state.isPresent).map(\.record.address)
+        return hosts.contains { !$0.isFirst && $0.bootstrap.allSatisfy(gone.contains) && !(gone + reached).contains($0.address) }
     }
 
     private func losePower(_ host: SimulatedHost, _ disk: SimulatedDisk) {

@@ -7,7 +7,7 @@ import Testing
 @Suite struct StatisticsCollectorTests {
     private func withStore(_ name: String, _ body: (Store) throws -> Void) throws {
         let schema = """
-            CREATE TABLE big (id TEXT PRIMARY KEY NOT NULL, state, gone, owner) WITHOUT ROWID;
+            CREATE TABLE big (id TEXT PRIMARY KEY NOT NULL, state, gone, owner, flag) WITHOUT ROWID;
             CREATE INDEX by_state ON big (state); CREATE INDEX by_gone ON big (gone); CREATE INDEX by_owner ON big (owner, state);
             CREATE TABLE plain (id INTEGER PRIMARY KEY NOT NULL, v)
             """
@@ -20,7 +20,7 @@ import Testing
 
     private func fill(_ store: Store, _ range: ClosedRange<Int>) throws {
         try store.run(
-            "INSERT INTO big SELECT value, 'done', iif(value % 20, NULL, value), 1 "
+            "INSERT INTO big SELECT value, 'done', iif(value % 20, NULL, value), 1, 0 "
                 + "FROM generate_series(\(range.lowerBound), \(range.upperBound))")
     }
 
@@ -58,7 +58,8 @@ import Testing
             #expect(try pass(store) == 0)
             try fill(store, 2_600...2_600)
             #expect(try pass(store) == 1)
-            try store.run("UPDATE big SET owner = 2")
+            // A sample estimates the number of rows from the shape of an index, so this must leave the indexes as they are.
+            try store.run("UPDATE big SET flag = 1")
             let settled = try store.connection.integer("PRAGMA schema_version")
             #expect(try pass(store) == 1)
             #expect(try store.connection.integer("PRAGMA schema_version") == settled)

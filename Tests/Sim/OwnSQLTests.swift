@@ -241,6 +241,21 @@ import Testing
         #expect(report.valid && report.checks.allSatisfy { $0.isJudged }, "\(report.checks)")
     }
 
+    @Test("own SQL: reading a scenario stops a statement that writes much, and still validates the next one")
+    func largeWrite() throws {
+        func failingAtRow20(bytes: Int) -> String {
+            Self.workload + """
+                sql = '''WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 20)
+                INSERT INTO t SELECT i, abs(-9223372036854775807 - i / 20), zeroblob(\(bytes)) FROM n'''
+
+                """
+        }
+        let large = failingAtRow20(bytes: 1 << 20)
+        _ = try scenario(large + Self.harmless)
+        let error = try #require(throws: ScenarioError.self) { _ = try scenario(large + failingAtRow20(bytes: 100_000) + Self.harmless) }
+        #expect("\(error)".contains("integer overflow") && "\(error)".contains("zeroblob(100000)"), "\(error)")
+    }
+
     private static let endless = "(WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c)"
     private static let forever = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
     private static let runaways: [String] = [

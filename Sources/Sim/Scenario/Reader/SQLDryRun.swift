@@ -8,6 +8,8 @@ import PatinaTOML
 final class SQLDryRun {
     /// Longer statements are left to the real run, which has actual parameter values.
     private static let limit = StepLimit(steps: 100_000)
+    /// So are statements that write more bytes, because a trial keeps them in memory.
+    private static let writeLimit: Int64 = 4 << 20
 
     /// Ends the transaction of a trial, whose rows could make a later migration fail.
     private static let rollback = StoreError.parameter(message: "the trial was rolled back", sql: "")
@@ -135,9 +137,11 @@ final class SQLDryRun {
     private func transact(_ statements: [Statement], commits: Bool = false) throws(StoreError) -> [String] {
         var columns: [String] = []
         do throws(StoreError) {
-            _ = try node.session.transact(within: Self.limit.makeBound()) { run in
-                for statement in statements { columns = try run(statement).columns }
-                if !commits { throw Self.rollback }
+            try node.limitingGrowth(to: Self.writeLimit) { () throws(StoreError) in
+                _ = try node.session.transact(within: Self.limit.makeBound()) { run in
+                    for statement in statements { columns = try run(statement).columns }
+                    if !commits { throw Self.rollback }
+                }
             }
         } catch {
             if error != Self.rollback { throw error }

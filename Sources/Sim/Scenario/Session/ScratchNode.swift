@@ -1,3 +1,4 @@
+import CSQLite
 import PatinaHost
 import PatinaPostgresCatalog
 import PatinaProtocol
@@ -51,6 +52,23 @@ final class ScratchNode {
             throw StoreError.notReadOnly
         }
         return hasSucceeded
+    }
+
+    /// Runs `body` while the database may grow by at most `bytes`. A statement that needs more fails as on a full disk.
+    func limitingGrowth(to bytes: Int64, _ body: () throws(StoreError) -> Void) throws(StoreError) {
+        let previous = pragma("max_page_count")
+        pragma("max_page_count = \(pragma("page_count") + bytes / max(1, pragma("page_size")))")
+        defer { pragma("max_page_count = \(previous)") }
+        try body()
+    }
+
+    /// Runs a pragma on the writing connection, which the store refuses to do for clients. Returns 0 if it fails.
+    @discardableResult
+    private func pragma(_ text: String) -> Int64 {
+        var statement: OpaquePointer?
+        defer { sqlite3_finalize(statement) }
+        sqlite3_prepare_v2(store.interrupter.handle, "PRAGMA \(text)", -1, &statement, nil)
+        return sqlite3_step(statement) == SQLITE_ROW ? sqlite3_column_int64(statement, 0) : 0
     }
 
     /// The tables, each after those that its foreign keys refer to, as far as they have no cycle.

@@ -256,6 +256,18 @@ import Testing
         #expect("\(error)".contains("integer overflow") && "\(error)".contains("zeroblob(100000)"), "\(error)")
     }
 
+    @Test("own SQL: a misspelled column of a result fails the run, also if the dry run cannot see it", arguments: ["a", "aa"])
+    func misspelledResult(column: String) throws {
+        let report = try run(
+            Self.workload + """
+                sql = '''BEGIN; INSERT INTO t VALUES ({id}, 1, zeroblob(iif({id} IS NULL, 5000000, 1)));
+                SELECT a FROM t; UPDATE t SET b = {read.\(column)}; COMMIT'''
+                \(Self.harmless)
+                """)
+        #expect(report.valid == (column == "a"), "\(report.failures)")
+        #expect(report.valid || report.failures.contains("{read.aa} is in none of the earlier results"), "\(report.failures)")
+    }
+
     private static let endless = "(WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c)"
     private static let forever = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
     private static let runaways: [String] = [

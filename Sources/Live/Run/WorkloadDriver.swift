@@ -143,8 +143,11 @@ final class WorkloadDriver: Sendable {
         let deadline = Monotonic.now + Bounds.answer + start.remainingThink
         return try await client.withSession(until: deadline) { session throws(RequestError) in
             var (dialogue, hasWritten) = (start, false)
+            func next() throws(RequestError) -> Statement? {
+                do { return try dialogue.next(at: moment()) } catch { throw .rejected(SQLFailure(code: error.code, message: "\(error)")) }
+            }
             try await session.run(begin, until: deadline)
-            while let statement = dialogue.next(at: moment()) {
+            while let statement = try next() {
                 let reply = try await session.run(client.text(of: statement), until: deadline)
                 dialogue.record(reply.answer)
                 hasWritten = hasWritten || reply.hasWritten

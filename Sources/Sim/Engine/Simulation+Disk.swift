@@ -48,7 +48,9 @@ extension Simulation {
             let host = hosts[node]
             guard let disk = host.disk else { continue }
             switch action.fault {
-            case .powerLoss, .bitFlip, .wipe, .restoreBackup, .clone: hold(host, by: firing)
+            case .powerLoss, .bitFlip: hold(host, by: firing)
+            // These faults have an effect only if they replace the disk.
+            case .wipe, .restoreBackup, .clone: break
             // These faults take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
             }
@@ -78,7 +80,7 @@ extension Simulation {
             case .full: disk.faults.capacity = 0
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
-                let isSpared = action.losesNothing && (!othersHaveAll(of: host, host.process?.store?.ledger) || isSearching(host))
+                let isSpared = action.losesNothing && (!othersHaveAll(of: host, host.process?.store?.ledger) || mayHaveLastAddress(host))
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
@@ -148,11 +150,16 @@ extension Simulation {
         }
     }
 
-    /// True if the host has lost contact with one whose bootstrap hosts are gone for good. Its disk may be the last with that address.
-    private func isSearching(_ host: SimulatedHost) -> Bool {
-        let gone = faults.occurrences.flatMap(\.departingNodes).filter { !hosts[$0].isUp }.map { hosts[$0].address }
+    /// True if the host is out of contact with one whose bootstrap hosts are gone for good, and no other host lists that one as a member.
+    /// Its address may then be on this disk alone.
+    private func mayHaveLastAddress(_ host: SimulatedHost) -> Bool {
+        let gone = faults.occurrences.filter { $0.start <= now }.flatMap(\.departingNodes).map { hosts[$0].address }
         let reached = host.members.filter(\.state.isPresent).map(\.record.address)
-        return hosts.contains { !$0.isFirst && $0.bootstrap.allSatisfy(gone.contains) && !(gone + reached).contains($0.address) }
+        let others = hosts.filter { $0 !== host && !gone.contains($0.address) }
+        return others.contains { lost in
+            !lost.isFirst && !reached.contains(lost.address) && lost.bootstrap.allSatisfy(gone.contains)
+                && !others.contains { $0 !== lost && $0.members.contains { $0.record.address == lost.address } }
+        }
     }
 
     private func losePower(_ host: SimulatedHost, _ disk: SimulatedDisk) {

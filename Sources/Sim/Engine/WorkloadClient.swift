@@ -30,10 +30,9 @@ struct WorkloadClient {
     /// Runs the workload's `read`, or a query of an interactive transaction that does not hold the writer yet.
     func read() {
         var transaction = transaction
-        guard let runner = simulation.sqlRunner, let client = transaction.own,
-            let query = transaction.dialogue?.next(at: moment) ?? client.query(at: moment)
-        else { return }
+        guard let runner = simulation.sqlRunner, let client = transaction.own else { return }
         do throws(StoreError) {
+            guard let query = try transaction.dialogue?.next(at: moment) ?? client.query(at: moment) else { return }
             let answer = try runner.answer(to: query, at: host, within: runner.workloadBounds[client.index], isFirstEnough: true)
             transaction.dialogue?.record(answer)
             if transaction.dialogue?.isFinished ?? answer.rows.isEmpty { return referee.workloads.done(transaction, changed: false) }
@@ -72,7 +71,7 @@ struct WorkloadClient {
         return Result { () throws(StoreError) in
             try process.withSession(at: simulation.now) { session throws(StoreError) in
                 try session.transact(within: runner.workloadBounds[dialogue.client.index], since: start.wall) { run in
-                    while let statement = dialogue.next(at: moment.earlier(by: dialogue.remainingThink)) {
+                    while let statement = try dialogue.next(at: moment.earlier(by: dialogue.remainingThink)) {
                         dialogue.record(try run(statement))
                     }
                     if dialogue.isAbandoned { throw StoreError.abandoned }

@@ -1,4 +1,6 @@
+import CSQLite
 import PatinaProtocol
+import PatinaStore
 
 /// A client's progress through the statements of one transaction, each of which may use the results of the earlier ones.
 package struct SQLDialogue: Sendable {
@@ -25,9 +27,14 @@ package struct SQLDialogue: Sendable {
     /// The time for which the client pauses between the remaining statements.
     package var remainingThink: Duration { client.workload.begin == nil ? .zero : client.think * max(0, rest.count - 1) }
 
-    /// Nil once the client has finished.
-    package mutating func next(at moment: SQLWorkloadTransaction.Moment) -> Statement? {
+    /// Nil once the client has finished. Throws if the statement names a column that no result had, which a dry run cannot always tell.
+    package mutating func next(at moment: SQLWorkloadTransaction.Moment) throws(StoreError) -> Statement? {
         guard !isFinished, let template = rest.first else { return nil }
+        if client.workload.begin != nil,
+            let name = template.names.first(where: { $0.hasPrefix(SQLTemplate.readPrefix) && columns[$0] == nil })
+        {
+            throw .sqlite(code: SQLITE_ERROR, message: "no such column: {\(name)} is in none of the earlier results", sql: template.text)
+        }
         position += 1
         return bound(template, at: moment)
     }

@@ -268,6 +268,23 @@ import Testing
         #expect(report.valid || report.failures.contains("{read.aa} is in none of the earlier results"), "\(report.failures)")
     }
 
+    @Test("own SQL: a transaction is rejected if a schema change has taken away a column of its read")
+    func vanishedResult() throws {
+        let text =
+            Self.head + Self.insertion + Self.workload + """
+                read = "SELECT * FROM t"
+                sql = "UPDATE t SET a = {read.b} WHERE id = {read.id}"
+                [[fault]]
+                kind = "ddl"
+                select = "node:0"
+                at = "3s"
+                sql = "ALTER TABLE t RENAME COLUMN b TO c"
+                \(Self.harmless)
+                """
+        let report = Simulation(scenario: try Scenario.parse(text, file: "own.toml", overrides: ["run.duration=8s"]), seed: 1).run()
+        #expect(report.missingChecks.contains { $0.detail.contains("{read.b} is in none of the earlier results") }, "\(report.checks)")
+    }
+
     private static let endless = "(WITH RECURSIVE c (x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c)"
     private static let forever = "[[fault]]\nid = \"cut\"\nkind = \"partition-halves\"\nat = \"1s\"\nfor = \"forever\"\n"
     private static let runaways: [String] = [

@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaSimScenario
 
 @Suite struct SparedDiskTests {
-    private func run(_ faults: String) throws -> SimulationReport {
+    private func run(_ faults: String, kind: String = "wipe") throws -> SimulationReport {
         let text = """
             format = 1
             name = "spared"
@@ -24,7 +24,7 @@ import Testing
             query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM flags)"
             [[fault]]
             id = "wipe"
-            kind = "wipe"
+            kind = "\(kind)"
             select = "node:2"
             loses = "nothing"
             at = "45s"
@@ -43,9 +43,11 @@ import Testing
         #expect(report.failures.contains("flags are never empty"), "\(report.checks)")
     }
 
-    @Test("spared disks: a wipe that only stops its node has no effect")
-    func sparedWipe() throws {
-        let report = try run("[[fault]]\nkind = 'crash'\nselect = ['node:0', 'node:1', 'node:3', 'node:4']\nat = '44s'\nfor = '5s'")
-        #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect") }, "\(report.checks)")
+    @Test("spared disks: a fault that only stops its node has no effect, even beside a random one", arguments: ["wipe", "reused-address"])
+    func sparedFault(kind: String) throws {
+        let report = try run(
+            "[[fault]]\nkind = 'crash'\nselect = ['node:0', 'node:1', 'node:3', 'node:4']\nat = '44s'\nfor = '4s..5s'", kind: kind)
+        let detail = "wipe had no effect: loses = \"nothing\" spared the disk of node:2"
+        #expect(report.missingChecks.contains { $0.detail.contains(detail) }, "\(report.checks)")
     }
 }

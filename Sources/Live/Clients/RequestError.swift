@@ -1,5 +1,6 @@
 import PatinaClient
 import PatinaSim
+import PatinaStore
 
 /// Why a request to an agent failed, through whichever front end.
 enum RequestError: Error, CustomStringConvertible {
@@ -19,6 +20,9 @@ enum RequestError: Error, CustomStringConvertible {
         case .broken, .malformed, .lost, .cancelled: self = .unknown("\(error)")
         }
     }
+
+    /// The client has found the error itself, and sent nothing.
+    init(_ error: StoreError) { self = .rejected(SQLFailure(code: error.code, message: "\(error)")) }
 
     /// Only a rejection can be the fault of the SQL.
     var failure: SQLFailure { if case .rejected(let failure) = self { failure } else { SQLFailure(.temporary, description) } }

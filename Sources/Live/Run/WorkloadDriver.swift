@@ -115,6 +115,7 @@ final class WorkloadDriver: Sendable {
             try await think(own)
         }
         let (dialogue, sent) = (SQLDialogue(own, after: answer), Monotonic.now)
+        do { try dialogue.demandColumns() } catch { throw RequestError(error) }
         let hasWritten: Bool
         if let begin = own.workload.begin {
             hasWritten = try await converse(dialogue, begin: begin, with: client, at: moment)
@@ -143,9 +144,7 @@ final class WorkloadDriver: Sendable {
         let deadline = Monotonic.now + Bounds.answer + start.remainingThink
         return try await client.withSession(until: deadline) { session throws(RequestError) in
             var (dialogue, hasWritten) = (start, false)
-            func next() throws(RequestError) -> Statement? {
-                do { return try dialogue.next(at: moment()) } catch { throw .rejected(SQLFailure(code: error.code, message: "\(error)")) }
-            }
+            func next() throws(RequestError) -> Statement? { do { return try dialogue.next(at: moment()) } catch { throw .init(error) } }
             try await session.run(begin, until: deadline)
             while let statement = try next() {
                 let reply = try await session.run(client.text(of: statement), until: deadline)

@@ -61,6 +61,7 @@ final class PendingJoin {
     }
 
     private func finish(_ result: Result<JoinGrant, SetupError>) {
+        if case .success = result { simulation.faultEffects.setSpared(true, node: host.index, by: firing) }
         switch result {
         case .failure(let error):
             cluster.findings.outcome.refusedJoins += 1
@@ -79,6 +80,7 @@ final class PendingJoin {
     }
 
     private func replaceMachine(_ grant: JoinGrant) {
+        simulation.faultEffects.setSpared(false, node: host.index, by: firing)
         if let disk = host.disk { simulation.replace(disk, of: host, by: .wipe) }
         for mark in simulation.backups.keys.sorted() { simulation.backups[mark]?[host.index] = nil }
         cluster.checker.joined(host, revocations: grant.revocations)

@@ -81,6 +81,7 @@ extension Simulation {
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
                 let isSpared = action.losesNothing && (!othersHaveAll(of: host, host.process?.store?.ledger) || mayHaveLastAddress(host))
+                faultEffects.setSpared(isSpared, node: node, by: firing)
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {

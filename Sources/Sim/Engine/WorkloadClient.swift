@@ -36,6 +36,7 @@ struct WorkloadClient {
             let answer = try runner.answer(to: query, at: host, within: runner.workloadBounds[client.index], isFirstEnough: true)
             transaction.dialogue?.record(answer)
             if transaction.dialogue?.isFinished ?? answer.rows.isEmpty { return referee.workloads.done(transaction, changed: false) }
+            if transaction.dialogue == nil { try SQLDialogue(client, after: answer).demandColumns() }
             simulation.timeline.heap.push(.clientWrites(transaction, answer), at: (simulation.now + client.think).nanoseconds)
         } catch {
             refused(error)

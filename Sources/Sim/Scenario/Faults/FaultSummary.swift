@@ -73,12 +73,24 @@ private struct FaultEvaluator {
         if let node = fault.sharedNode {
             findings.append(Finding(words: "node:\(node) is listed on two sides, and was placed on the first", isIdle: false))
         }
+        if let finding = sparedDisks(of: fault, own) { findings.append(finding) }
         if own.allSatisfy({ plan.occurrences[$0].action.isVoid(in: scenario) }) {
             findings.append(Finding(words: "with these values it changes nothing"))
         } else if let marks, !own.contains(where: marks.isMarked) {
             findings.append(Finding(words: "it found nothing to change", isIdle: !isDrawn))
         }
         return findings
+    }
+
+    /// Stopping a node does not test what replacing its disk would. Only the fault's own time and nodes can excuse that as chance.
+    private func sparedDisks(of fault: Fault, _ own: [Int]) -> Finding? {
+        let spared = own.flatMap { marks?.sparedNodes(of: $0) ?? [] }
+        guard !spared.isEmpty else { return nil }
+        let names = Set(spared).sorted().map { "node:\($0)" }.joined(separator: ", ")
+        let words = "loses = \"nothing\" spared the disk of \(names)"
+        guard case .once = fault.timing else { return Finding(words: words + " at least once", isIdle: false) }
+        let isAll = spared.count == plan.occurrences[own[0]].whole.nodes?.count
+        return Finding(words: words, isIdle: isAll && !fault.drawsNodes && !fault.isAddedBySwarm)
     }
 
     /// Explains why a fault never fired.
@@ -161,7 +173,11 @@ extension Fault {
     fileprivate var isDrawn: Bool {
         if case .every = timing { return true }
         if case .uniform(let range) = length, range.lowerBound < range.upperBound { return true }
-        return values.entries.contains { entry in
+        return drawsNodes
+    }
+
+    fileprivate var drawsNodes: Bool {
+        values.entries.contains { entry in
             switch entry.value {
             case .selector(let selector): !selector.isFixed
             case .sides(let sides): sides.joined().contains { !$0.isFixed && $0 != .rest }

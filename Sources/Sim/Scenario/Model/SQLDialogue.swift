@@ -27,14 +27,18 @@ package struct SQLDialogue: Sendable {
     /// The time for which the client pauses between the remaining statements.
     package var remainingThink: Duration { client.workload.begin == nil ? .zero : client.think * max(0, rest.count - 1) }
 
-    /// Nil once the client has finished. Throws if the statement names a column that no result had, which a dry run cannot always tell.
-    package mutating func next(at moment: SQLWorkloadTransaction.Moment) throws(StoreError) -> Statement? {
-        guard !isFinished, let template = rest.first else { return nil }
-        if client.workload.begin != nil,
-            let name = template.names.first(where: { $0.hasPrefix(SQLTemplate.readPrefix) && columns[$0] == nil })
-        {
+    /// Throws if what the client sends next names a column that no result had. A dry run cannot always tell, and a schema can change.
+    package func demandColumns() throws(StoreError) {
+        for template in client.workload.begin == nil ? rest : rest.prefix(1) {
+            guard let name = template.names.first(where: { $0.hasPrefix(SQLTemplate.readPrefix) && columns[$0] == nil }) else { continue }
             throw .sqlite(code: SQLITE_ERROR, message: "no such column: {\(name)} is in none of the earlier results", sql: template.text)
         }
+    }
+
+    /// Nil once the client has finished.
+    package mutating func next(at moment: SQLWorkloadTransaction.Moment) throws(StoreError) -> Statement? {
+        guard !isFinished, let template = rest.first else { return nil }
+        try demandColumns()
         position += 1
         return bound(template, at: moment)
     }

@@ -68,7 +68,7 @@ package final class SQLWorkloadTransaction: Sendable {
         if name == "now" { return .integer(moment.wall / 1_000_000) }
         if name == "elapsed" { return .integer(moment.now.nanoseconds / 1_000_000) }
         if let known = drawn.first(where: { $0.name == name }) { return known.value }
-        // A node with a different schema may lack the column.
+        // No such statement is sent: see `SQLDialogue.demandColumns`.
         guard let answer, let column = answer.columns.firstIndex(where: { SQLTemplate.readPrefix + $0 == name }) else { return .null }
         return answer.rows.first?[column] ?? .null
     }

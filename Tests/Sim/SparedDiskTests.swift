@@ -1,4 +1,4 @@
-// Goal: `loses = "nothing"` spares a disk only if it must, and a run whose fault was spared does not pass.
+// Goal: `loses = "nothing"` spares a disk only if it must, and an application does not pass if its fault replaced no disk.
 // Method: a rule that only a real wipe violates.
 
 import Testing
@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaSimScenario
 
 @Suite struct SparedDiskTests {
-    private func run(_ faults: String, kind: String = "wipe") throws -> SimulationReport {
+    private func run(_ faults: String, fault: String = "kind = 'wipe'\nat = '45s'") throws -> SimulationReport {
         let text = """
             format = 1
             name = "spared"
@@ -24,10 +24,9 @@ import Testing
             query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM flags)"
             [[fault]]
             id = "wipe"
-            kind = "\(kind)"
+            \(fault)
             select = "node:2"
             loses = "nothing"
-            at = "45s"
             for = "2s"
             \(faults)
             """
@@ -43,11 +42,34 @@ import Testing
         #expect(report.failures.contains("flags are never empty"), "\(report.checks)")
     }
 
-    @Test("spared disks: a fault that only stops its node has no effect, even beside a random one", arguments: ["wipe", "reused-address"])
-    func sparedFault(kind: String) throws {
+    @Test(
+        "spared disks: a fault that only stops its node gives no verdict, even beside a random one",
+        arguments: [
+            "kind = 'wipe'\nat = '45s'", "kind = 'reused-address'\nat = '45s'", "kind = 'wipe'\nevery = '3s'\nfrom = '40s'\nto = '47s'",
+        ])
+    func sparedFault(fault: String) throws {
         let report = try run(
-            "[[fault]]\nkind = 'crash'\nselect = ['node:0', 'node:1', 'node:3', 'node:4']\nat = '44s'\nfor = '4s..5s'", kind: kind)
-        let detail = "wipe had no effect: loses = \"nothing\" spared the disk of node:2"
-        #expect(report.missingChecks.contains { $0.detail.contains(detail) }, "\(report.checks)")
+            "[[fault]]\nkind = 'crash'\nselect = ['node:0', 'node:1', 'node:3', 'node:4']\nat = '39s'\nfor = '9s..10s'", fault: fault)
+        #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
+    }
+
+    @Test("spared disks: a join that does not finish gives no verdict")
+    func unfinishedJoin() throws {
+        let report = try run(
+            """
+            [[fault]]
+            kind = "create-join-token"
+            by = "node:0"
+            at = "20s"
+            [[fault]]
+            kind = "partition"
+            sides = [["node:2"], ["rest"]]
+            at = "44s"
+            for = "5s"
+            [node]
+            defaults = "agent"
+            ca.lifetime = "1h"
+            """, fault: "kind = 'join'\nat = '45s'")
+        #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
     }
 }

@@ -35,6 +35,7 @@ final class PendingJoin {
         (self.action, self.host, self.cluster, self.firing) = (action, host, cluster, firing)
         crypto = SimulatedCryptography(table: cluster.table, machine: cluster.table.makeKey())
         simulation.faultEffects.mark(firing)
+        simulation.faultEffects.setSpared(true, node: host.index, by: firing)
         CrashAction(nodes: [host.index]).begin(in: simulation, firing: firing)
         schedule(at: simulation.now + Self.bootTime) { $0.start(with: token) }
     }
@@ -61,9 +62,10 @@ final class PendingJoin {
     }
 
     private func finish(_ result: Result<JoinGrant, SetupError>) {
-        if case .success = result { simulation.faultEffects.setSpared(true, node: host.index, by: firing) }
         switch result {
         case .failure(let error):
+            // A scenario may be about the refusal.
+            simulation.faultEffects.setSpared(false, node: host.index, by: firing)
             cluster.findings.outcome.refusedJoins += 1
             cluster.note("`patina init join` failed: \(error)", at: host)
         case .success where action.losesNothing && cluster.checker.lockedOut.contains(crypto.machine):

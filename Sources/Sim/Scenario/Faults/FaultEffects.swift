@@ -3,7 +3,7 @@
 package struct FaultEffects {
     /// The number of datagrams that each occurrence dropped, changed or delayed; nil if it has had no effect yet.
     private var datagrams: [UInt64?] = []
-    /// The disks that `loses = "nothing"` has kept from being replaced.
+    /// The disks that a firing should have replaced, but for `loses = "nothing"` or a join that did not finish.
     private var spared: [(firing: Int, node: Int)] = []
 
     package init() {}

@@ -73,24 +73,26 @@ private struct FaultEvaluator {
         if let node = fault.sharedNode {
             findings.append(Finding(words: "node:\(node) is listed on two sides, and was placed on the first", isIdle: false))
         }
-        if let finding = sparedDisks(of: fault, own) { findings.append(finding) }
         if own.allSatisfy({ plan.occurrences[$0].action.isVoid(in: scenario) }) {
             findings.append(Finding(words: "with these values it changes nothing"))
+        } else if let finding = sparedDisks(of: fault, own) {
+            findings.append(finding)
         } else if let marks, !own.contains(where: marks.isMarked) {
             findings.append(Finding(words: "it found nothing to change", isIdle: !isDrawn))
         }
         return findings
     }
 
-    /// Stopping a node does not test what replacing its disk would. Only the fault's own time and nodes can excuse that as chance.
+    /// Whether a disk is spared depends on the writes in flight, so it fails no run. But an application gets no verdict from a fault that
+    /// only stopped nodes.
     private func sparedDisks(of fault: Fault, _ own: [Int]) -> Finding? {
         let spared = own.flatMap { marks?.sparedNodes(of: $0) ?? [] }
         guard !spared.isEmpty else { return nil }
+        let selected = Set(own.map { plan.occurrences[$0].whole }).reduce(0) { $0 + ($1.nodes?.count ?? 0) }
         let names = Set(spared).sorted().map { "node:\($0)" }.joined(separator: ", ")
-        let words = "loses = \"nothing\" spared the disk of \(names)"
-        guard case .once = fault.timing else { return Finding(words: words + " at least once", isIdle: false) }
-        let isAll = spared.count == plan.occurrences[own[0]].whole.nodes?.count
-        return Finding(words: words, isIdle: isAll && !fault.drawsNodes && !fault.isAddedBySwarm)
+        return Finding(
+            words: "it did not replace \(spared.count) of \(selected) disks, and only stopped \(names)",
+            isIdle: spared.count >= selected && scenario.testsApplication && !fault.isAddedBySwarm)
     }
 
     /// Explains why a fault never fired.
@@ -173,11 +175,7 @@ extension Fault {
     fileprivate var isDrawn: Bool {
         if case .every = timing { return true }
         if case .uniform(let range) = length, range.lowerBound < range.upperBound { return true }
-        return drawsNodes
-    }
-
-    fileprivate var drawsNodes: Bool {
-        values.entries.contains { entry in
+        return values.entries.contains { entry in
             switch entry.value {
             case .selector(let selector): !selector.isFixed
             case .sides(let sides): sides.joined().contains { !$0.isFixed && $0 != .rest }

@@ -53,8 +53,25 @@ import Testing
         #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
     }
 
-    @Test("spared disks: a join that does not finish gives no verdict")
-    func unfinishedJoin() throws {
+    @Test("spared disks: a join without a token gives no verdict, even beside a random fault")
+    func joinWithoutToken() throws {
+        let report = try run(
+            """
+            [[fault]]
+            kind = "pause"
+            select = "node:3"
+            at = "20s"
+            for = "1s..2s"
+            [node]
+            defaults = "agent"
+            ca.lifetime = "1h"
+            """, fault: "kind = 'join'\nat = '45s'")
+        #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
+    }
+
+    @Test(
+        "spared disks: a join that does not finish gives no verdict", arguments: ["at = '45s'", "every = '1s'\nfrom = '44s'\nto = '47s'"])
+    func unfinishedJoin(timing: String) throws {
         let report = try run(
             """
             [[fault]]
@@ -65,11 +82,11 @@ import Testing
             kind = "partition"
             sides = [["node:2"], ["rest"]]
             at = "44s"
-            for = "5s"
+            for = "6s"
             [node]
             defaults = "agent"
             ca.lifetime = "1h"
-            """, fault: "kind = 'join'\nat = '45s'")
+            """, fault: "kind = 'join'\n\(timing)")
         #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
     }
 }

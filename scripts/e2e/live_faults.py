@@ -102,6 +102,21 @@ query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM __patina_members WHERE host = 
     check("revoked" in report["stderr"], f"the refusal has another cause: {report['stderr']}")
 
 
+def test_unfinished_join(workspace: Workspace) -> None:
+    """An application gets no verdict if the fault ends before the new machine has joined."""
+    report = report_of(workspace, """
+topology.nodes = 3
+node = { defaults = "agent", ca.lifetime = "1h" }
+schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
+workload = [{ kind = "sql", rate = "4/s", at = "node:1", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
+fault = [
+  { kind = "create-join-token", by = "node:0", at = "0s" },
+  { kind = "join", select = "node:2", at = "4s", for = "900ms" },
+]
+""" + CHECKS, seconds=14, expect=2)
+    check_failures(report, "it did not replace any disk")
+
+
 def test_children_are_contained(workspace: Workspace) -> None:
     """Variables that configure the host's own agent do not reach a run's processes, and a pending join ends with a killed run."""
     scenario = write(workspace, WITH_CA + """

@@ -394,6 +394,9 @@ def test_verdicts_of_several_seeds(workspace: Workspace) -> None:
     late = with_built_in_workload(users({"kind": "partition-one", "at": "10s", "for": "1s"}))
     late["swarm"] = {"vary": ["topology.nodes 3..4"]}
     check_equal(verdict("sim swarm", late), "none", "a swarm whose fault comes too late in every seed")
+    crash = {"kind": "permanent-crash", "select": "node:0", "at": "1s"}
+    dead = users(crash, {"kind": "pause", "select": "node:0", "at": "3s", "for": "1s..2s"}) | {"swarm": {"vary": ["topology.nodes 3..4"]}}
+    check_equal(verdict("sim swarm", dead), "none", "a swarm whose random fault finds its node down in every seed")
     for name, scenario, code in (("sound", sound, 0), ("void", void, 2)):
         for shard in (1, 2):
             verdict("sim swarm", scenario, "--shard", f"{shard}/2", "--out", f"{name}-{shard}")

@@ -75,10 +75,12 @@ actor TrustOperator {
             while isEnrolling, Monotonic.now < deadline { try await Task.sleep(for: Self.poll) }
             guard Monotonic.now < deadline else { return warn("node:\(node) was not replaced: the fault ended before it could join") }
             let isReplaced = try await enroll(node, token: token.text, reusesName: reusesName, until: deadline, warn: warn)
-            if waits, isReplaced || Monotonic.now < deadline, let index = doubts.firstIndex(of: doubt) { doubts.remove(at: index) }
+            guard isReplaced || Monotonic.now < deadline else { return }
+            results.finishedJoins.append((firing, node))
+            if waits, let index = doubts.firstIndex(of: doubt) { doubts.remove(at: index) }
             if isReplaced { try await endJoin(node, firing: firing) }
         } catch is CancellationError {
-            // The run has ended. As in a simulation, the fault has had an effect, because it stopped the machine.
+            // The run has ended before the join, which is no error of the request.
         }
     }
 

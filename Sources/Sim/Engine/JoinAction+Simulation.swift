@@ -35,7 +35,6 @@ final class PendingJoin {
         (self.action, self.host, self.cluster, self.firing) = (action, host, cluster, firing)
         crypto = SimulatedCryptography(table: cluster.table, machine: cluster.table.makeKey())
         simulation.faultEffects.mark(firing)
-        simulation.faultEffects.setSpared(true, node: host.index, by: firing)
         CrashAction(nodes: [host.index]).begin(in: simulation, firing: firing)
         schedule(at: simulation.now + Self.bootTime) { $0.start(with: token) }
     }
@@ -64,8 +63,7 @@ final class PendingJoin {
     private func finish(_ result: Result<JoinGrant, SetupError>) {
         switch result {
         case .failure(let error):
-            // A scenario may be about the refusal.
-            simulation.faultEffects.setSpared(false, node: host.index, by: firing)
+            simulation.faultEffects.markReplaced(node: host.index, by: firing)
             cluster.findings.outcome.refusedJoins += 1
             cluster.note("`patina init join` failed: \(error)", at: host)
         case .success where action.losesNothing && cluster.checker.lockedOut.contains(crypto.machine):
@@ -82,7 +80,7 @@ final class PendingJoin {
     }
 
     private func replaceMachine(_ grant: JoinGrant) {
-        simulation.faultEffects.setSpared(false, node: host.index, by: firing)
+        simulation.faultEffects.markReplaced(node: host.index, by: firing)
         if let disk = host.disk { simulation.replace(disk, of: host, by: .wipe) }
         for mark in simulation.backups.keys.sorted() { simulation.backups[mark]?[host.index] = nil }
         cluster.checker.joined(host, revocations: grant.revocations)

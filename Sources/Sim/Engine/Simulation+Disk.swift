@@ -49,8 +49,7 @@ extension Simulation {
             guard let disk = host.disk else { continue }
             switch action.fault {
             case .powerLoss, .bitFlip: hold(host, by: firing)
-            // These faults have an effect only if they replace the disk.
-            case .wipe, .restoreBackup, .clone: break
+            case .wipe, .restoreBackup, .clone: faultEffects.mark(firing)
             // These faults take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
             }
@@ -81,11 +80,10 @@ extension Simulation {
             case .slow(let sync): host.syncTime = sync
             case .wipe, .restoreBackup, .clone:
                 let isSpared = action.losesNothing && (!othersHaveAll(of: host, host.process?.store?.ledger) || mayHaveLastAddress(host))
-                faultEffects.setSpared(isSpared, node: node, by: firing)
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
-                    faultEffects.mark(firing)
+                    faultEffects.markReplaced(node: node, by: firing)
                     replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor)
                     host.isImageInstance = action.isImage
                 }

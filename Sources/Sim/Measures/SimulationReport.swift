@@ -117,8 +117,8 @@ public struct SimulationReport: Hashable, Sendable {
         public var cuts: [[[Int]]] = []
         /// The number of datagrams to running processes that it dropped, changed or delayed, if they were counted.
         public var datagrams: UInt64?
-        /// True if the fault had no effect, and not by chance.
-        package var isIdle = false
+        /// False if the fault changed nothing in this run, by chance or not, or if its effects were not observed.
+        package var hadEffect = false
 
         package init(id: String, kind: String, strikes: Int, nodes: [Int]?, lasted: Duration, shortfall: String?) {
             self.id = id

@@ -115,8 +115,15 @@ extension LiveEvaluator {
     private func faultChecks() -> [SimulationReport.CheckResult] {
         var marks = FaultEffects()
         for (firing, occurrence) in evidence.faults.occurrences.enumerated() {
-            if let reason = evidence.commands.failures[firing] { referee.refusals[occurrence.fault] = reason } else { marks.mark(firing) }
+            if let reason = evidence.commands.failures[firing] {
+                referee.refusals[occurrence.fault] = reason
+                continue
+            }
+            marks.mark(firing)
+            guard scenario.faults[occurrence.fault].replacesDisk, let disk = occurrence.action as? DiskAction else { continue }
+            for node in disk.nodes { marks.markReplaced(node: node, by: firing) }
         }
+        for (firing, node) in evidence.trust.finishedJoins { marks.markReplaced(node: node, by: firing) }
         referee.marks = marks
         // The marks have no counts of datagrams, which the report would show as zero.
         defer { referee.marks = nil }

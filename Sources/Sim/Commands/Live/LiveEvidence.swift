@@ -113,6 +113,8 @@ package struct LiveEvidence: Sendable {
     package struct Trust: Sendable {
         package var joins: [Request] = []
         package var refusedJoins = 0
+        /// The joins that succeeded or were refused before their fault ended.
+        package var finishedJoins: [(firing: Int, node: Int)] = []
         package var rotations = 0
 
         package init() {}

@@ -200,7 +200,7 @@ public enum SwarmWorker {
             let report = simulation.run()
             var result = WorkerResult(report, isVaried: isVaried)
             result.keptFaults = report.faults.filter { ownFaults.contains($0.id) }.map {
-                WorkerResult.Occurrence(check: $0.id, count: result.hasVerdict && !$0.isIdle ? 1 : 0)
+                WorkerResult.Occurrence(check: $0.id, count: result.hasVerdict && $0.hadEffect ? 1 : 0)
             }
             result.occurrences += features.flatMap(\.probes).map {
                 WorkerResult.Occurrence(check: $0.name, count: $0.hasFired(report) ? 1 : 0)

@@ -16,7 +16,7 @@ extension Referee {
                 id: account.id, kind: account.kind, strikes: account.firings, nodes: account.nodes, lasted: account.lasted,
                 shortfall: shortfall(ofFault: index, account))
             (outcome.cuts, outcome.datagrams) = (account.cuts, account.datagrams)
-            outcome.isIdle = account.isIdle && status(ofMigration: index) != .done
+            outcome.hadEffect = account.hadEffect == true && !account.isIdle || status(ofMigration: index) == .done
             return outcome
         }
     }

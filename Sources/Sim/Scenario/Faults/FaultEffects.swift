@@ -3,17 +3,14 @@
 package struct FaultEffects {
     /// The number of datagrams that each occurrence dropped, changed or delayed; nil if it has had no effect yet.
     private var datagrams: [UInt64?] = []
-    /// The disks that a firing should have replaced, but for `loses = "nothing"` or a join that did not finish.
-    private var spared: [(firing: Int, node: Int)] = []
+    /// The disks that each firing has replaced. A refused join counts, because a scenario may be about the refusal.
+    private var replaced: [(firing: Int, node: Int)] = []
 
     package init() {}
 
-    package mutating func setSpared(_ isSpared: Bool, node: Int, by firing: Int) {
-        spared.removeAll { $0 == (firing, node) }
-        if isSpared { spared.append((firing, node)) }
-    }
+    package mutating func markReplaced(node: Int, by firing: Int) { replaced.append((firing, node)) }
 
-    func sparedNodes(of firing: Int) -> [Int] { spared.filter { $0.firing == firing }.map(\.node) }
+    func replacedNodes(of firing: Int) -> [Int] { replaced.filter { $0.firing == firing }.map(\.node) }
 
     package mutating func mark(_ firing: Int, datagrams count: UInt64 = 0) {
         while datagrams.count <= firing { datagrams.append(nil) }
@@ -26,6 +23,6 @@ package struct FaultEffects {
 
     package mutating func add(_ other: FaultEffects) {
         for (firing, count) in other.datagrams.enumerated() { if let count { mark(firing, datagrams: count) } }
-        for (firing, node) in other.spared { setSpared(true, node: node, by: firing) }
+        replaced += other.replaced
     }
 }

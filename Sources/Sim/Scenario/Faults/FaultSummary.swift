@@ -18,7 +18,7 @@ package struct FaultSummary: Hashable, Sendable {
     package private(set) var shortfall: String?
     /// True if the fault had no effect, and another seed would not have changed that.
     package private(set) var isIdle = false
-    /// Nil if the effects were not observed.
+    /// Nil if the effects were not observed. A fault that replaces disks has had none if it only stopped nodes.
     package fileprivate(set) var hadEffect: Bool?
 
     static let cutsMaximum = 16
@@ -40,7 +40,10 @@ package struct FaultSummary: Hashable, Sendable {
         if let count, action.isOfNetwork { datagrams = (datagrams ?? 0) + count }
     }
 
-    fileprivate mutating func find(_ finding: Finding) { (shortfall, isIdle) = (shortfall ?? finding.words, isIdle || finding.isIdle) }
+    fileprivate mutating func record(_ findings: [Finding]) {
+        guard let main = findings.first(where: \.isIdle) ?? findings.first else { return }
+        (shortfall, isIdle) = (main.words, main.isIdle)
+    }
 
     /// Why a fault did less than the scenario specifies, and whether it had no effect at all.
     fileprivate struct Finding {
@@ -75,24 +78,26 @@ private struct FaultEvaluator {
         }
         if own.allSatisfy({ plan.occurrences[$0].action.isVoid(in: scenario) }) {
             findings.append(Finding(words: "with these values it changes nothing"))
-        } else if let finding = sparedDisks(of: fault, own) {
-            findings.append(finding)
-        } else if let marks, !own.contains(where: marks.isMarked) {
-            findings.append(Finding(words: "it found nothing to change", isIdle: !isDrawn))
+        } else if let marks {
+            if !own.contains(where: marks.isMarked) { findings.append(Finding(words: "it found nothing to change", isIdle: !isDrawn)) }
+            if fault.replacesDisk, let finding = keptDisks(of: fault, own, marks) { findings.append(finding) }
         }
         return findings
     }
 
     /// Whether a disk is spared depends on the writes in flight, so it fails no run. But an application gets no verdict from a fault that
-    /// only stopped nodes.
-    private func sparedDisks(of fault: Fault, _ own: [Int]) -> Finding? {
-        let spared = own.flatMap { marks?.sparedNodes(of: $0) ?? [] }
-        guard !spared.isEmpty else { return nil }
-        let selected = Set(own.map { plan.occurrences[$0].whole }).reduce(0) { $0 + ($1.nodes?.count ?? 0) }
-        let names = Set(spared).sorted().map { "node:\($0)" }.joined(separator: ", ")
-        return Finding(
-            words: "it did not replace \(spared.count) of \(selected) disks, and only stopped \(names)",
-            isIdle: spared.count >= selected && scenario.testsApplication && !fault.isAddedBySwarm)
+    /// replaced none.
+    private func keptDisks(of fault: Fault, _ own: [Int], _ marks: FaultEffects) -> Finding? {
+        let replaced = own.flatMap(marks.replacedNodes)
+        if replaced.isEmpty {
+            return Finding(words: "it did not replace any disk", isIdle: scenario.testsApplication && !fault.isAddedBySwarm)
+        }
+        var kept = Set(own.map { plan.occurrences[$0].whole }).flatMap { $0.nodes ?? [] }
+        let selected = kept.count
+        for node in replaced { if let index = kept.firstIndex(of: node) { kept.remove(at: index) } }
+        guard !kept.isEmpty else { return nil }
+        let names = Set(kept).sorted().map { "node:\($0)" }.joined(separator: ", ")
+        return Finding(words: "it did not replace \(kept.count) of \(selected) disks, on \(names)", isIdle: false)
     }
 
     /// Explains why a fault never fired.
@@ -163,8 +168,11 @@ extension FaultPlan {
         let evaluator = FaultEvaluator(plan: self, scenario: scenario, marks: marks)
         for fault in accounts.indices {
             close(fault)
-            accounts[fault].hadEffect = marks.map { own[fault].contains(where: $0.isMarked) }
-            for finding in evaluator.findings(scenario.faults[fault], own[fault]) { accounts[fault].find(finding) }
+            let replacesDisk = scenario.faults[fault].replacesDisk
+            accounts[fault].hadEffect = marks.map { marks in
+                own[fault].contains { replacesDisk ? !marks.replacedNodes(of: $0).isEmpty : marks.isMarked($0) }
+            }
+            accounts[fault].record(evaluator.findings(scenario.faults[fault], own[fault]))
         }
         return accounts
     }

@@ -180,6 +180,9 @@ enum SwarmSummary {
         guard report.verdict != .failed, report.isCovered else { throw ExitCode(1) }
         guard !report.valid else { return }
         let faults = report.untestedFaults.joined(separator: " or ")
+        if report.unevaluatedRuns == 0, !faults.isEmpty {
+            throw Failure("there is no seed in which \(faults) had an effect; the fault table of sim run --swarm says why", code: 2)
+        }
         let which = report.unevaluatedRuns == report.runs ? "" : " in which \(faults) had an effect"
         throw Failure("no seed\(which) has a verdict; the checks that were not evaluated, or sim run --swarm, say why", code: 2)
     }

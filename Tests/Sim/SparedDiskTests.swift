@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaSimScenario
 
 @Suite struct SparedDiskTests {
-    private func run(_ faults: String, fault: String = "kind = 'wipe'\nat = '45s'") throws -> SimulationReport {
+    private func run(_ faults: String, fault: String = "kind = 'wipe'\nat = '45s'", loses: String = "nothing") throws -> SimulationReport {
         let text = """
             format = 1
             name = "spared"
@@ -26,7 +26,7 @@ import Testing
             id = "wipe"
             \(fault)
             select = "node:2"
-            loses = "nothing"
+            loses = "\(loses)"
             for = "2s"
             \(faults)
             """
@@ -50,6 +50,14 @@ import Testing
     func sparedFault(fault: String) throws {
         let report = try run(
             "[[fault]]\nkind = 'crash'\nselect = ['node:0', 'node:1', 'node:3', 'node:4']\nat = '39s'\nfor = '9s..10s'", fault: fault)
+        #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
+    }
+
+    @Test("spared disks: a clone of a host that has never started gives no verdict")
+    func cloneWithoutSource() throws {
+        let report = try run(
+            "[[fault]]\nkind = 'crash'\nselect = 'node:3'\nat = '0s'\nfor = '49s'", fault: "kind = 'clone'\nof = 'node:3'\nat = '45s'",
+            loses: "anything")
         #expect(report.missingChecks.contains { $0.detail.contains("wipe had no effect: it did not replace") }, "\(report.checks)")
     }
 

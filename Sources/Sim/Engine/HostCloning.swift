@@ -9,9 +9,9 @@ struct HostCloning {
 
     private var mutant: Mutant? { simulation.mutant }
 
-    /// Replaces the disk of a stopped host with a copy of another host's disk.
-    func clone(_ source: SimulatedHost, onto host: SimulatedHost, _ disk: SimulatedDisk) {
-        guard let files = source.disk?.copy() else { return }
+    /// Replaces the disk of a stopped host with a copy of another host's disk. Returns false if the source has never started.
+    func clone(_ source: SimulatedHost, onto host: SimulatedHost, _ disk: SimulatedDisk) -> Bool {
+        guard let files = source.disk?.copy() else { return false }
         disk.wipe()
         disk.replace(files.mapValues(Optional.init))
         host.writer += simulation.hosts.count
@@ -22,6 +22,7 @@ struct HostCloning {
         host.schemaChange = source.schemaChange
         simulation.sharedIdentities.insert(source.identity)
         simulation.losses.databases[host.index] = simulation.losses.databases[source.index]
+        return true
     }
 
     /// Gives an empty disk the database of the machine image, in which an agent has run once, and then does what `patina init` causes.

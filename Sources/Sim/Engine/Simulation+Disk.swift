@@ -83,8 +83,9 @@ extension Simulation {
                 host.heldDownBy += 1
                 crash(host)
                 if !isSpared {
-                    faultEffects.markReplaced(node: node, by: firing)
-                    replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor)
+                    if replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor) {
+                        faultEffects.markReplaced(node: node, by: firing)
+                    }
                     host.isImageInstance = action.isImage
                 }
             }
@@ -119,16 +120,21 @@ extension Simulation {
         }
     }
 
-    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil, renewsActor: Bool = false) {
+    /// Returns false if the disk has stayed as it was.
+    @discardableResult
+    func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil, renewsActor: Bool = false)
+        -> Bool
+    {
         agents?.history.diskChanges(at: host, by: fault)
         agents?.services?.databaseReplaced(at: host, by: fault)
         switch fault {
         case .wipe:
             wipe(disk, of: host)
         case .restoreBackup(let reservation): restore(host, disk, from: backup, reservation, renewsActor: renewsActor)
-        case .clone(let source): HostCloning(simulation: self).clone(hosts[source], onto: host, disk)
-        case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: break
+        case .clone(let source): return HostCloning(simulation: self).clone(hosts[source], onto: host, disk)
+        case .powerLoss, .tornWrite, .bitFlip, .errors, .full, .slow: return false
         }
+        return true
     }
 
     /// True if other running nodes durably have every version that this one has.

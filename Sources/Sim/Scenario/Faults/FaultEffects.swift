@@ -10,12 +10,16 @@ package struct FaultEffects {
 
     package mutating func markReplaced(node: Int, by firing: Int) { replaced.append((firing, node)) }
 
+    mutating func unmarkReplaced(nodes: Set<Int>, by firing: Int) { replaced.removeAll { $0.firing == firing && nodes.contains($0.node) } }
+
     func replacedNodes(of firing: Int) -> [Int] { replaced.filter { $0.firing == firing }.map(\.node) }
 
     package mutating func mark(_ firing: Int, datagrams count: UInt64 = 0) {
         while datagrams.count <= firing { datagrams.append(nil) }
         datagrams[firing] = (datagrams[firing] ?? 0) + count
     }
+
+    mutating func unmark(_ firing: Int) { if firing < datagrams.count { datagrams[firing] = nil } }
 
     package func isMarked(_ firing: Int) -> Bool { firing < datagrams.count && datagrams[firing] != nil }
 

@@ -1,0 +1,47 @@
+// Goal: a fault whose target does not exist gives an application no verdict.
+// Method: each fault runs once on something that exists, and once on something that does not.
+
+import Testing
+
+@testable import PatinaSim
+@testable import PatinaSimScenario
+
+@Suite struct FaultTargetTests {
+    private func hasNoEffect(_ fault: String, after setup: String) throws -> Bool {
+        let text = """
+            format = 1
+            name = "targets"
+            about = "A fault follows another that creates or removes its target."
+            run = { duration = "18s", warmup = "1s", drain = "7s" }
+            topology.nodes = 3
+            node.defaults = "agent"
+            schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
+            workload = [{ kind = "sql", rate = "4/s", at = "node:0", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
+            fault = [{ \(setup), at = "2s" }, { id = "tested", \(fault), at = "6s" }]
+            check = [{ never = "malformed-input" }]
+            """
+        let report = Simulation(scenario: try Scenario.parse(text, file: "targets.toml"), seed: 1).run()
+        return report.missingChecks.contains { $0.detail.contains("tested had no effect") }
+    }
+
+    @Test(
+        "fault targets: a fault needs an instance of its service on one of its nodes",
+        arguments: [
+            ("kind = 'register'", "kind = 'deregister'"), ("kind = 'register'", "kind = 'drain', for = '2s'"),
+            ("kind = 'register'", "kind = 'backend-failure', for = '2s'"),
+            ("kind = 'container', as = 'start'", "kind = 'container', as = 'crash'"),
+        ])
+    func missingInstance(creation: String, fault: String) throws {
+        let setup = "\(creation), select = 'node:1', services = ['api']"
+        #expect(try !hasNoEffect("\(fault), select = 'node:1', services = ['api']", after: setup))
+        #expect(try hasNoEffect("\(fault), select = 'node:1'", after: setup))
+        #expect(try hasNoEffect("\(fault), select = 'node:2', services = ['api']", after: setup))
+    }
+
+    @Test("fault targets: a disk fault needs a node that runs again", arguments: ["wipe", "bit-flip"])
+    func deadNode(kind: String) throws {
+        let setup = "kind = 'permanent-crash', select = 'node:2'"
+        #expect(try !hasNoEffect("kind = '\(kind)', select = 'node:1', for = '1s'", after: setup))
+        #expect(try hasNoEffect("kind = '\(kind)', select = 'node:2', for = '1s'", after: setup))
+    }
+}

@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaSimScenario
 
 @Suite struct FaultTargetTests {
-    private func hasNoEffect(_ fault: String, after setup: String) throws -> Bool {
+    private func hasNoEffect(_ fault: String, after setup: String, at time: String = "2s") throws -> Bool {
         let text = """
             format = 1
             name = "targets"
@@ -17,7 +17,7 @@ import Testing
             node.defaults = "agent"
             schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
             workload = [{ kind = "sql", rate = "4/s", at = "node:0", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
-            fault = [{ \(setup), at = "2s" }, { id = "tested", \(fault), at = "6s" }]
+            fault = [{ \(setup), at = "\(time)" }, { id = "tested", \(fault), at = "6s" }]
             check = [{ never = "malformed-input" }]
             """
         let report = Simulation(scenario: try Scenario.parse(text, file: "targets.toml"), seed: 1).run()
@@ -38,7 +38,26 @@ import Testing
         #expect(try hasNoEffect("\(fault), select = 'node:2', services = ['api']", after: setup))
     }
 
-    @Test("fault targets: a disk fault needs a node that runs again", arguments: ["wipe", "bit-flip"])
+    @Test("fault targets: a later registration meets a backend's failure, but not a drain, which is one request")
+    func laterRegistration() throws {
+        let setup = "kind = 'register', select = 'node:1'"
+        #expect(try !hasNoEffect("kind = 'backend-failure', select = 'node:1', for = '4s'", after: setup, at: "7s"))
+        #expect(try hasNoEffect("kind = 'drain', select = 'node:1', for = '4s'", after: setup, at: "7s"))
+    }
+
+    @Test("fault targets: a drain does not reach the instance of a container")
+    func drainedContainer() throws {
+        let drain = "kind = 'drain', select = 'node:1', services = ['container-app'], for = '2s'"
+        #expect(try hasNoEffect(drain, after: "kind = 'container', as = 'start', select = 'node:1'"))
+    }
+
+    @Test("fault targets: a wipe does not count if its node crashes for good before it restarts")
+    func crashDuringWipe() throws {
+        #expect(
+            try hasNoEffect("kind = 'wipe', select = 'node:2', for = '3s'", after: "kind = 'permanent-crash', select = 'node:2'", at: "7s"))
+    }
+
+    @Test("fault targets: a disk fault needs a node that runs again", arguments: ["wipe", "bit-flip", "reused-address"])
     func deadNode(kind: String) throws {
         let setup = "kind = 'permanent-crash', select = 'node:2'"
         #expect(try !hasNoEffect("kind = '\(kind)', select = 'node:1', for = '1s'", after: setup))

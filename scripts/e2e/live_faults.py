@@ -102,19 +102,24 @@ query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM __patina_members WHERE host = 
     check("revoked" in report["stderr"], f"the refusal has another cause: {report['stderr']}")
 
 
-def test_unfinished_join(workspace: Workspace) -> None:
-    """An application gets no verdict if the fault ends before the new machine has joined."""
+def test_faults_without_effect(workspace: Workspace) -> None:
+    """An application gets no verdict from a join that does not finish, an unregistered backend, or the disk of a dead node."""
     report = report_of(workspace, """
-topology.nodes = 3
+topology.nodes = 4
 node = { defaults = "agent", ca.lifetime = "1h" }
 schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
 workload = [{ kind = "sql", rate = "4/s", at = "node:1", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
 fault = [
   { kind = "create-join-token", by = "node:0", at = "0s" },
   { kind = "join", select = "node:2", at = "4s", for = "900ms" },
+  { kind = "backend-failure", select = "node:1", at = "2s", for = "2s" },
+  { kind = "permanent-crash", select = "node:3", at = "3s" },
+  { kind = "wipe", select = "node:3", at = "4s", for = "1s" },
 ]
 """ + CHECKS, seconds=14, expect=2)
-    check_failures(report, "it did not replace any disk")
+    check_failures(report, "join had no effect: it did not replace any disk")
+    for cause in ("backend-failure had no effect: no instance", "wipe had no effect"):
+        check_failures(report, cause)
 
 
 def test_children_are_contained(workspace: Workspace) -> None:

@@ -24,6 +24,8 @@ actor LiveServiceHost {
     private let addresses: LoopbackPlan
     private let agent: ConsulRequests
     private var instances: [String: Instance] = [:]
+    /// The firings that have made the backend of a registered instance fail.
+    private(set) var effectiveFailures: Set<Int> = []
 
     init(node: Int, addresses: LoopbackPlan) {
         self.node = node
@@ -75,6 +77,7 @@ actor LiveServiceHost {
         let instance = try instance(name)
         try await agent.register(check.definition(of: name, probing: instance.backend.address.description).json())
         instance.check = check
+        effectiveFailures.formUnion(instance.failures.compactMap(\.firing))
     }
 
     private func deregister(_ name: String) async throws {
@@ -93,6 +96,7 @@ actor LiveServiceHost {
         let instance = try instance(name)
         instance.failures.removeAll { $0.firing == firing }
         if let hangs { instance.failures.append((firing, hangs)) }
+        if instance.check != nil { effectiveFailures.formUnion(instance.failures.compactMap(\.firing)) }
         try instance.backend.enter(instance.failures.isEmpty ? .working : instance.failures.contains { $0.hangs } ? .hanging : .refusing)
     }
 

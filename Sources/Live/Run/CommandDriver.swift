@@ -56,6 +56,17 @@ final class CommandDriver: Sendable {
                 }
             }
         }
+        await noteUnusedBackends()
+    }
+
+    /// Making a backend fail always succeeds, but it has no effect unless the instance is registered meanwhile.
+    private func noteUnusedBackends() async {
+        var effective: Set<Int> = []
+        for host in services { effective.formUnion(await host.effectiveFailures) }
+        for step in plan.commands where !effective.contains(step.firing) {
+            guard case .service(let action, _) = step.kind, case .fail = action.change else { continue }
+            record.withLock { $0.failures[step.firing] = "no instance of its services was registered on its nodes" }
+        }
     }
 
     private func attempt(_ step: CommandStep, zero: Instant, warn: @Sendable (String) -> Void) async -> (any Error)? {

@@ -76,7 +76,7 @@ actor TrustOperator {
             guard Monotonic.now < deadline else { return warn("node:\(node) was not replaced: the fault ended before it could join") }
             let isReplaced = try await enroll(node, token: token.text, reusesName: reusesName, until: deadline, warn: warn)
             guard isReplaced || Monotonic.now < deadline else { return }
-            results.finishedJoins.append((firing, node))
+            results.finishedJoins.append((firing, node, Monotonic.now))
             if waits, let index = doubts.firstIndex(of: doubt) { doubts.remove(at: index) }
             if isReplaced { try await endJoin(node, firing: firing) }
         } catch is CancellationError {

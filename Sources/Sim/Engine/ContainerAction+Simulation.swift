@@ -6,7 +6,11 @@ extension ContainerAction: SimulatedFault {
         forEachEngine(in: simulation) { engine, machine, node in
             switch change {
             case .failure(let failure): engine.begin(failure, firing: firing)
-            case .step(let step): for service in services { engine.perform(step, on: machine.instance(of: service), hasProbe: hasProbe) }
+            case .step(let step):
+                let instances = services.map(machine.instance)
+                let hasTarget = step == .start || instances.contains(where: engine.hasContainer)
+                for instance in instances { engine.perform(step, on: instance, hasProbe: hasProbe) }
+                guard hasTarget else { return }
             case .random(let seed):
                 var random = Random(seed: seed).fork("node", UInt64(node))
                 // Half of the steps make a container healthy.
@@ -14,7 +18,7 @@ extension ContainerAction: SimulatedFault {
                 else { return }
                 engine.perform(step, on: machine.instance(of: service), hasProbe: hasProbe)
             }
-            simulation.faultEffects.mark(firing)
+            simulation.markEffect(of: firing, on: simulation.hosts[node])
         }
     }
 

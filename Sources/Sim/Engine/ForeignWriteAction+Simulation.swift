@@ -16,7 +16,7 @@ extension ForeignWriteAction: SimulatedFault {
                 continue
             }
             defer { connection.close() }
-            if apply(to: table, through: connection, using: &host.diskRandom) { simulation.faultEffects.mark(firing) }
+            if apply(to: table, through: connection, using: &host.diskRandom) { simulation.markEffect(of: firing, on: host) }
         }
     }
 

@@ -34,7 +34,7 @@ final class PendingJoin {
     init(_ action: JoinAction, with token: JoinToken, at host: SimulatedHost, in cluster: TrustCluster, firing: Int) {
         (self.action, self.host, self.cluster, self.firing) = (action, host, cluster, firing)
         crypto = SimulatedCryptography(table: cluster.table, machine: cluster.table.makeKey())
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: host)
         CrashAction(nodes: [host.index]).begin(in: simulation, firing: firing)
         schedule(at: simulation.now + Self.bootTime) { $0.start(with: token) }
     }
@@ -80,7 +80,7 @@ final class PendingJoin {
     }
 
     private func replaceMachine(_ grant: JoinGrant) {
-        simulation.faultEffects.markReplaced(node: host.index, by: firing)
+        simulation.faultEffects.markAtStart(of: host.index, by: firing, isReplacement: true)
         if let disk = host.disk { simulation.replace(disk, of: host, by: .wipe) }
         for mark in simulation.backups.keys.sorted() { simulation.backups[mark]?[host.index] = nil }
         cluster.checker.joined(host, revocations: grant.revocations)

@@ -5,8 +5,10 @@ import PatinaSimScenario
 extension SecondClusterAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         let hosts = nodes.map { simulation.hosts[$0] }
-        for host in hosts { host.secondCluster = (host.identity, hosts.filter { $0 !== host }.map(\.address)) }
-        simulation.faultEffects.mark(firing)
+        for host in hosts {
+            host.secondCluster = (host.identity, hosts.filter { $0 !== host }.map(\.address))
+            simulation.markEffect(of: firing, on: host)
+        }
     }
 
     package func end(in simulation: Simulation, firing: Int) {

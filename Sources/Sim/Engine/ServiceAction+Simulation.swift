@@ -10,6 +10,13 @@ extension ServiceCluster {
     }
 }
 
+extension Simulation {
+    /// An instance may be registered, or its agent may start, after its backend has begun to fail.
+    func markBackendFailures(at host: SimulatedHost) {
+        for firing in agents?.services?.effectiveFailures(at: host) ?? [] { faultEffects.mark(firing) }
+    }
+}
+
 extension ServiceAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
@@ -20,6 +27,7 @@ extension ServiceAction: SimulatedFault {
 
     package func end(in simulation: Simulation, firing: Int) {
         for host in nodes.map({ simulation.hosts[$0] }) {
+            simulation.markBackendFailures(at: host)
             simulation.agents?.services?.end(self, at: host, firing: firing)
             if let process = host.process { simulation.performOutputs(of: process, at: host) }
         }

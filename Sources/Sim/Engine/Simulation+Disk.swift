@@ -49,7 +49,7 @@ extension Simulation {
             guard let disk = host.disk else { continue }
             switch action.fault {
             case .powerLoss, .bitFlip: hold(host, by: firing)
-            case .wipe, .restoreBackup, .clone: faultEffects.mark(firing)
+            case .wipe, .restoreBackup, .clone: markEffect(of: firing, on: host)
             // These faults take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
             }
@@ -66,7 +66,7 @@ extension Simulation {
             case .bitFlip(let file, let bits):
                 host.heldDownBy += 1
                 crash(host)
-                for _ in 0..<bits where disk.flipBit(in: file.path) { faultEffects.mark(firing) }
+                for _ in 0..<bits where disk.flipBit(in: file.path) { markEffect(of: firing, on: host) }
                 host.hasLostData = true
                 host.isDamaged = true
                 agents?.history.diskChanges(at: host, by: action.fault)
@@ -84,12 +84,18 @@ extension Simulation {
                 crash(host)
                 if !isSpared {
                     if replace(disk, of: host, by: action.fault, backup: backups[action.mark]?[node], renewsActor: action.renewsActor) {
-                        faultEffects.markReplaced(node: node, by: firing)
+                        markReplacedDisk(of: host, by: firing)
                     }
                     host.isImageInstance = action.isImage
                 }
             }
         }
+    }
+
+    /// A new disk counts once an agent starts on it, unless the fault is meant to keep the node down.
+    private func markReplacedDisk(of host: SimulatedHost, by firing: Int) {
+        guard faults.occurrences[firing].end != nil else { return faultEffects.markReplaced(node: host.index, by: firing) }
+        faultEffects.markAtStart(of: host.index, by: firing, isReplacement: true)
     }
 
     func diskFaultEnds(_ action: DiskAction, _ firing: Int) {

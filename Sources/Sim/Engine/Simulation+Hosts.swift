@@ -7,6 +7,11 @@ import PatinaStore
 extension Simulation {
     // MARK: Start and crash
 
+    /// Records that a firing has changed a machine. That is an effect only if its agent runs, now or later.
+    func markEffect(of firing: Int, on host: SimulatedHost) {
+        if host.isUp { faultEffects.mark(firing) } else { faultEffects.markAtStart(of: host.index, by: firing) }
+    }
+
     /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: SimulatedHost) { if open(host) { begin(host) } }
 
@@ -17,6 +22,7 @@ extension Simulation {
             for firing in host.holders { faultEffects.mark(firing) }
             return false
         }
+        faultEffects.nodeStarts(host.index)
         var settings = host.nextSettings(in: scenario, region: referee.region(of: host.index), hasKey: removals != nil)
         if let light = host.light {
             light.generation = max(light.generation, light.members.first { $0.actor == host.identity }?.generation ?? 0) + 1

@@ -40,6 +40,7 @@ extension Simulation {
         }
         removals?.checkMembers(in: self)
         agents?.checkPeriodically()
+        if agents?.services != nil { for host in hosts { markBackendFailures(at: host) } }
         trust?.checkPeriodically()
         if let agents { for host in hosts { agents.read(at: host, losses: losses) } }
         timeline.heap.push(.invariantCheck, at: (clock.now + Referee.checkInterval).nanoseconds)

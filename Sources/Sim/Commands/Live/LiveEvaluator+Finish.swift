@@ -111,7 +111,11 @@ extension LiveEvaluator {
         }
     }
 
-    /// A firing counts as effective unless its driver has reported a failure.
+    private func hasRun(_ node: Int, after instant: Instant) -> Bool {
+        evidence.processes.contains { $0.node == node && $0.ended.map { time($0) > instant } ?? true }
+    }
+
+    /// A firing counts as effective unless its driver has reported a failure, or no agent has used the disks that it changed.
     private func faultChecks() -> [SimulationReport.CheckResult] {
         var marks = FaultEffects()
         for (firing, occurrence) in evidence.faults.occurrences.enumerated() {
@@ -119,11 +123,18 @@ extension LiveEvaluator {
                 referee.refusals[occurrence.fault] = reason
                 continue
             }
-            marks.mark(firing)
-            guard scenario.faults[occurrence.fault].replacesDisk, let disk = occurrence.action as? DiskAction else { continue }
-            for node in disk.nodes { marks.markReplaced(node: node, by: firing) }
+            guard let disk = occurrence.action as? DiskAction else {
+                marks.mark(firing)
+                continue
+            }
+            for node in disk.nodes where hasRun(node, after: occurrence.end ?? occurrence.start) {
+                marks.mark(firing)
+                if scenario.faults[occurrence.fault].replacesDisk { marks.markReplaced(node: node, by: firing) }
+            }
         }
-        for (firing, node) in evidence.trust.finishedJoins { marks.markReplaced(node: node, by: firing) }
+        for join in evidence.trust.finishedJoins where hasRun(join.node, after: time(join.time)) {
+            marks.markReplaced(node: join.node, by: join.firing)
+        }
         referee.marks = marks
         // The marks have no counts of datagrams, which the report would show as zero.
         defer { referee.marks = nil }

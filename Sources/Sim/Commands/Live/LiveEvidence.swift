@@ -114,7 +114,7 @@ package struct LiveEvidence: Sendable {
         package var joins: [Request] = []
         package var refusedJoins = 0
         /// The joins that succeeded or were refused before their fault ended.
-        package var finishedJoins: [(firing: Int, node: Int)] = []
+        package var finishedJoins: [(firing: Int, node: Int, time: Instant)] = []
         package var rotations = 0
 
         package init() {}

@@ -56,9 +56,23 @@ final class ServiceCluster: @unchecked Sendable {
 
     /// Returns whether the action had an effect.
     func begin(_ action: ServiceAction, at host: SimulatedHost, firing: Int) -> Bool {
-        guard case .fail(let hangs) = action.change else { return request(action.change, of: action.services, at: host) }
-        for instance in action.services.map(machines[host.index].instance) { instance.failures.append((firing, hangs)) }
-        return true
+        let instances = action.services.map(machines[host.index].instance)
+        switch action.change {
+        case .register, .random: return request(action.change, of: action.services, at: host)
+        case .deregister, .drain:
+            // Only an instance that a client has registered has checks. A container's has another ID.
+            let hasTarget = instances.contains { !$0.checks.isEmpty }
+            return request(action.change, of: action.services, at: host) && hasTarget
+        case .fail(let hangs):
+            for instance in instances { instance.failures.append((firing, hangs)) }
+            return effectiveFailures(at: host).contains(firing)
+        }
+    }
+
+    /// The firings that are making the backend of a registered instance fail, while its agent runs.
+    func effectiveFailures(at host: SimulatedHost) -> [Int] {
+        guard host.isUp else { return [] }
+        return machines[host.index].instances.filter { $0.isRegistered != false }.flatMap { $0.failures.compactMap(\.firing) }
     }
 
     /// Returns whether the host took the request.

@@ -5,12 +5,24 @@ package struct FaultEffects {
     private var datagrams: [UInt64?] = []
     /// The disks that each firing has replaced. A refused join counts, because a scenario may be about the refusal.
     private var replaced: [(firing: Int, node: Int)] = []
+    /// Changes to machines whose agents are down. They count once the agent starts, which it may never do.
+    private var pending: [(firing: Int, node: Int, isReplacement: Bool)] = []
 
     package init() {}
 
-    package mutating func markReplaced(node: Int, by firing: Int) { replaced.append((firing, node)) }
+    package mutating func markAtStart(of node: Int, by firing: Int, isReplacement: Bool = false) {
+        pending.append((firing, node, isReplacement))
+    }
 
-    mutating func unmarkReplaced(nodes: Set<Int>, by firing: Int) { replaced.removeAll { $0.firing == firing && nodes.contains($0.node) } }
+    package mutating func nodeStarts(_ node: Int) {
+        for change in pending where change.node == node {
+            mark(change.firing)
+            if change.isReplacement { markReplaced(node: node, by: change.firing) }
+        }
+        pending.removeAll { $0.node == node }
+    }
+
+    package mutating func markReplaced(node: Int, by firing: Int) { replaced.append((firing, node)) }
 
     func replacedNodes(of firing: Int) -> [Int] { replaced.filter { $0.firing == firing }.map(\.node) }
 
@@ -18,8 +30,6 @@ package struct FaultEffects {
         while datagrams.count <= firing { datagrams.append(nil) }
         datagrams[firing] = (datagrams[firing] ?? 0) + count
     }
-
-    mutating func unmark(_ firing: Int) { if firing < datagrams.count { datagrams[firing] = nil } }
 
     package func isMarked(_ firing: Int) -> Bool { firing < datagrams.count && datagrams[firing] != nil }
 

@@ -144,7 +144,6 @@ extension FaultPlan {
     ///
     /// - Parameter marks: the observed effects of the firings. If nil, only the plan is evaluated.
     package func accounts(of scenario: Scenario, marks: FaultEffects? = nil) -> [FaultSummary] {
-        let marks = marks.map(FaultTargets(self, of: scenario).keepExisting)
         let last = Instant.zero + scenario.duration
         var accounts = scenario.faults.map { FaultSummary($0) }
         var own = [[Int]](repeating: [], count: accounts.count)

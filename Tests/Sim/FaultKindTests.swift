@@ -79,6 +79,9 @@ enum FaultSamples {
         if name == "force-leave" {
             timing = "at = \"8s\"\n[[fault]]\nkind = \"crash\"\nselect = \"node:1-2\"\nat = \"2s\"\nfor = \"6500ms\""
         }
+        if ["deregister", "drain", "backend-failure"].contains(name) {
+            timing += "\n[[fault]]\nkind = \"register\"\nselect = \"*\"\nat = \"2s\""
+        }
         // Only what is larger than the path notices that it is narrow.
         var overrides = name == "mtu" ? ["workload.0.row=2KiB"] : []
         if FaultKind.agents.contains(where: { $0.name == name }) { overrides.append("node.defaults=agent") }

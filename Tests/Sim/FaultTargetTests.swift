@@ -32,10 +32,11 @@ import Testing
             ("kind = 'container', as = 'start'", "kind = 'container', as = 'crash'"),
         ])
     func missingInstance(creation: String, fault: String) throws {
-        let setup = "\(creation), select = 'node:1', services = ['api']"
-        #expect(try !hasNoEffect("\(fault), select = 'node:1', services = ['api']", after: setup))
+        let api = "\(creation.contains("container") ? "names" : "services") = ['api']"
+        let setup = "\(creation), select = 'node:1', \(api)"
+        #expect(try !hasNoEffect("\(fault), select = 'node:1', \(api)", after: setup))
         #expect(try hasNoEffect("\(fault), select = 'node:1'", after: setup))
-        #expect(try hasNoEffect("\(fault), select = 'node:2', services = ['api']", after: setup))
+        #expect(try hasNoEffect("\(fault), select = 'node:2', \(api)", after: setup))
     }
 
     @Test("fault targets: a later registration meets a backend's failure, but not a drain, which is one request")

@@ -111,14 +111,13 @@ schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
 workload = [{ kind = "sql", rate = "4/s", at = "node:1", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
 fault = [
   { kind = "create-join-token", by = "node:0", at = "0s" },
-  { kind = "join", select = "node:2", at = "4s", for = "900ms" },
-  { kind = "backend-failure", select = "node:1", at = "2s", for = "2s" },
+  { id = "join", kind = "join", select = "node:2", at = "4s", for = "900ms" },
+  { id = "backend", kind = "backend-failure", select = "node:1", at = "2s", for = "2s" },
   { kind = "permanent-crash", select = "node:3", at = "3s" },
-  { kind = "wipe", select = "node:3", at = "4s", for = "1s" },
+  { id = "wipe", kind = "wipe", select = "node:3", at = "4s", for = "1s" },
 ]
 """ + CHECKS, seconds=14, expect=2)
-    check_failures(report, "join had no effect: it did not replace any disk")
-    for cause in ("backend-failure had no effect: no instance", "wipe had no effect"):
+    for cause in ("join had no effect: it did not replace any disk", "backend had no effect: no instance", "wipe had no effect"):
         check_failures(report, cause)
 
 

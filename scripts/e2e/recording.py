@@ -65,7 +65,8 @@ def test_replay_is_identical(workspace):
     damaged = replay(workspace, log, expect=2)
     check("UNREADABLE" in damaged.stdout and "damaged at byte" in damaged.stdout, f"a flipped byte: {damaged.stdout}")
     content[len(content) // 2] ^= 0x20
-    log.write_bytes(content[:-30])
+    # Within the end record. The sizes of the others vary, so a longer cut may fall between two.
+    log.write_bytes(content[:-5])
     check("into the record at byte" in replay(workspace, log).stdout, "a log that was cut is not called so")
     content[8] += 1
     log.write_bytes(content)

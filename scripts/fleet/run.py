@@ -126,6 +126,8 @@ def test(arguments: argparse.Namespace, previous: pathlib.Path, work: pathlib.Pa
             if fleet.verdict.violations:
                 print("The run ends early. Until now:", *report.rule_lines(fleet.verdict), sep="\n")
             print(*fleet.failures, sep="\n")
+            with contextlib.suppress(OSError, EOFError):
+                print(f"The load average is {os.getloadavg()[0]:.1f}, and the relay was late by {relay.traffic().late_p99_ms} ms (p99).")
             raise
     print(report.write(figures, fleet.ledger, fleet.verdict, fleet.logs), end="")
     if arguments.expect_loss:

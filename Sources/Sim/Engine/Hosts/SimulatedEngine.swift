@@ -42,9 +42,9 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
 
     // MARK: Faults
 
-    /// - Parameter hasProbe: applies to the container's first start.
     func hasContainer(of instance: SimulatedInstance) -> Bool { containers.contains { $0.instance === instance && $0.id != nil } }
 
+    /// - Parameter hasProbe: applies to the container's first start.
     func perform(_ step: ContainerAction.Step, on instance: SimulatedInstance, hasProbe: Bool = false) {
         let known = containers.first { $0.instance === instance }
         let container = known ?? SimulatedContainer(instance)

@@ -121,6 +121,26 @@ fault = [
         check_failures(report, cause)
 
 
+def test_faults_on_dead_nodes(workspace: Workspace) -> None:
+    """Nor does it get one from the rows or the backend of a dead node, or from a clone of a node that has no database."""
+    report = report_of(workspace, """
+topology.nodes = 5
+node.defaults = "agent"
+schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
+workload = [{ kind = "sql", rate = "4/s", at = "node:1", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
+fault = [
+  { kind = "register", select = "node:4", at = "0s" },
+  { kind = "permanent-crash", select = "node:4", at = "2s" },
+  { kind = "foreign-write", select = "node:4", at = "3s" },
+  { kind = "backend-failure", select = "node:4", at = "3s", for = "2s" },
+  { kind = "wipe", select = "node:3", at = "2s", for = "3s" },
+  { kind = "clone", select = "node:2", of = "node:3", at = "3s", for = "1s" },
+]
+""" + CHECKS, seconds=14, expect=2)
+    for cause in ("foreign-write had no effect", "backend-failure had no effect", "clone had no effect: its source"):
+        check_failures(report, cause)
+
+
 def test_children_are_contained(workspace: Workspace) -> None:
     """Variables that configure the host's own agent do not reach a run's processes, and a pending join ends with a killed run."""
     scenario = write(workspace, WITH_CA + """

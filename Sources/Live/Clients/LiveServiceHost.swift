@@ -23,13 +23,13 @@ actor LiveServiceHost {
     private let node: Int
     private let addresses: LoopbackPlan
     private let agent: ConsulRequests
+    private let fleet: AgentFleet
     private var instances: [String: Instance] = [:]
-    /// The firings that have made the backend of a registered instance fail.
+    /// The firings that have made the backend of a registered instance fail while the agent was running.
     private(set) var effectiveFailures: Set<Int> = []
 
-    init(node: Int, addresses: LoopbackPlan) {
-        self.node = node
-        self.addresses = addresses
+    init(node: Int, addresses: LoopbackPlan, fleet: AgentFleet) {
+        (self.node, self.addresses, self.fleet) = (node, addresses, fleet)
         agent = ConsulRequests(address: addresses.consul(node))
     }
 
@@ -37,6 +37,7 @@ actor LiveServiceHost {
     func run() async throws {
         while true {
             try await Task.sleep(for: Self.renewal)
+            await noteFailures()
             for (name, instance) in instances where instance.failures.isEmpty {
                 instance.backend.acceptProbes()
                 // The agent may be down.
@@ -55,6 +56,7 @@ actor LiveServiceHost {
             var random = Random(seed: seed).fork("node", UInt64(node))
             if let name = random.element(of: action.services) { try await change(name, &random) }
         }
+        await noteFailures()
     }
 
     func perform(_ operation: WorkloadRequest.Operation) async throws {
@@ -64,6 +66,12 @@ actor LiveServiceHost {
         case .register(let service, let check): try await register(service, with: check)
         case .deregister(let service): try await deregister(service)
         }
+        await noteFailures()
+    }
+
+    private func noteFailures() async {
+        let firings = instances.values.filter { $0.check != nil }.flatMap { $0.failures.compactMap(\.firing) }
+        if !firings.isEmpty, await fleet.responsive.contains(node) { effectiveFailures.formUnion(firings) }
     }
 
     private func instance(_ name: String) throws -> Instance {
@@ -77,7 +85,6 @@ actor LiveServiceHost {
         let instance = try instance(name)
         try await agent.register(check.definition(of: name, probing: instance.backend.address.description).json())
         instance.check = check
-        effectiveFailures.formUnion(instance.failures.compactMap(\.firing))
     }
 
     private func deregister(_ name: String) async throws {
@@ -96,7 +103,6 @@ actor LiveServiceHost {
         let instance = try instance(name)
         instance.failures.removeAll { $0.firing == firing }
         if let hangs { instance.failures.append((firing, hangs)) }
-        if instance.check != nil { effectiveFailures.formUnion(instance.failures.compactMap(\.firing)) }
         try instance.backend.enter(instance.failures.isEmpty ? .working : instance.failures.contains { $0.hangs } ? .hanging : .refusing)
     }
 

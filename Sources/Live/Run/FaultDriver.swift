@@ -1,4 +1,5 @@
 import PatinaAgent
+import PatinaIO
 import PatinaProtocol
 import PatinaSim
 
@@ -15,6 +16,8 @@ struct FaultDriver: Sendable {
         var lateness = Duration.zero
         /// Why a firing had no effect, by its index in the fault plan.
         var failures: [Int: String] = [:]
+        /// The nodes on which each `foreign-write` has changed rows.
+        var foreignWrites: [Int: [Int]] = [:]
     }
 
     /// Runs until the last fault, or until the task is cancelled.
@@ -25,7 +28,7 @@ struct FaultDriver: Sendable {
             let due = zero + (step.at - .zero)
             do { try await Monotonic.sleep(until: due) } catch { break }
             result.lateness = max(result.lateness, Monotonic.now - due)
-            let failure = try await perform(step)
+            let failure = try await perform(step, &result)
             if let firing = step.firing { result.failures[firing] = failure }
         }
         return result
@@ -39,7 +42,7 @@ struct FaultDriver: Sendable {
     }
 
     /// Returns why the step had no effect, if that is known.
-    private func perform(_ step: ProcessStep) async throws -> String? {
+    private func perform(_ step: ProcessStep, _ result: inout Result) async throws -> String? {
         switch step.kind {
         case .kill(let nodes): for node in nodes { await fleet.kill(node) }
         case .revive(let nodes): for node in nodes { try await fleet.revive(node) }
@@ -65,8 +68,9 @@ struct FaultDriver: Sendable {
                 }
             }
         case .clone(let nodes, let source):
+            for node in nodes { await fleet.kill(node) }
+            guard Files.exists(files.database(source)) else { return "its source, node:\(source), had no database" }
             for node in nodes {
-                await fleet.kill(node)
                 try await fleet.whileStopped(source) { [disk = files.disk] () throws(LiveError) in try disk.clone(source, onto: node) }
             }
         case .foreignWrite(let action):
@@ -74,6 +78,7 @@ struct FaultDriver: Sendable {
             var random = Random(seed: plan.seed).fork("rows \(step.at)")
             let changed = action.nodes.filter { files.disk.write(action, to: table, at: $0, using: &random) }
             if changed.isEmpty { return "it could change no row of \(table.name)" }
+            if let firing = step.firing { result.foreignWrites[firing] = changed }
         case .slowDown(let nodes, let time): for node in nodes { await fleet.slowDown(node, by: time) }
         case .speedUp(let nodes, let time): for node in nodes { await fleet.speedUp(node, by: time) }
         case .reset(let nodes):

@@ -84,7 +84,7 @@ struct LiveRun: Sendable {
         let before = ProcessorTime.now
         progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
-        let services = (0..<plan.nodes).map { LiveServiceHost(node: $0, addresses: relay.plan) }
+        let services = (0..<plan.nodes).map { LiveServiceHost(node: $0, addresses: relay.plan, fleet: fleet) }
         // The instances must stay healthy until the last rule has run and the tables have been read.
         let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
         defer { for application in applications { application.cancel() } }
@@ -135,6 +135,7 @@ struct LiveRun: Sendable {
         }
         let busy = before.flatMap { start in ProcessorTime.now.flatMap { $0.busyShare(since: start) } }
         let relayed = relay.snapshot()
+        await commands.noteUnusedBackends()
         progress("reading the tables")
         await rules.finish()
         let tables = await TableDump.all(plan, files, relay.plan, running: await fleet.members)

@@ -123,11 +123,11 @@ extension LiveEvaluator {
                 referee.refusals[occurrence.fault] = reason
                 continue
             }
-            guard let disk = occurrence.action as? DiskAction else {
+            guard let disks = (occurrence.action as? DiskAction)?.nodes ?? evidence.foreignWrites[firing] else {
                 marks.mark(firing)
                 continue
             }
-            for node in disk.nodes where hasRun(node, after: occurrence.end ?? occurrence.start) {
+            for node in disks where hasRun(node, after: occurrence.end ?? occurrence.start) {
                 marks.mark(firing)
                 if scenario.faults[occurrence.fault].replacesDisk { marks.markReplaced(node: node, by: firing) }
             }

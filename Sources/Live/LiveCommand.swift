@@ -142,7 +142,7 @@ extension LiveRun.Evidence {
         }
         evidence.tables = tables.map { dump in dump.map { $0.failure.map { .unreadable($0) } ?? .rows($0.tables) } }
         evidence.commands.failures.merge(faults.failures) { first, _ in first }
-        evidence.foreignWrites = faults.foreignWrites
+        evidence.effects = LiveFaultEffects(of: self).effects(except: evidence.commands.failures)
         (evidence.trust, evidence.subscriptions, evidence.contacts) = (trust, subscriptions, plan.contacts)
         evidence.verification = verification
         evidence.rules = rules

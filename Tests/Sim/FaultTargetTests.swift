@@ -7,7 +7,7 @@ import Testing
 @testable import PatinaSimScenario
 
 @Suite struct FaultTargetTests {
-    private func hasNoEffect(_ fault: String, after setup: String, at time: String = "2s") throws -> Bool {
+    private func hasNoEffect(_ fault: String, after setup: String, at time: String = "2s", and other: String? = nil) throws -> Bool {
         let text = """
             format = 1
             name = "targets"
@@ -17,7 +17,7 @@ import Testing
             node.defaults = "agent"
             schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
             workload = [{ kind = "sql", rate = "4/s", at = "node:0", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
-            fault = [{ \(setup), at = "\(time)" }, { id = "tested", \(fault), at = "6s" }]
+            fault = [{ \(setup), at = "\(time)" }, { id = "tested", \(fault), at = "6s" }\(other.map { ", { \($0) }" } ?? "")]
             check = [{ never = "malformed-input" }]
             """
         let report = Simulation(scenario: try Scenario.parse(text, file: "targets.toml"), seed: 1).run()
@@ -52,10 +52,48 @@ import Testing
         #expect(try hasNoEffect(drain, after: "kind = 'container', as = 'start', select = 'node:1'"))
     }
 
-    @Test("fault targets: a wipe does not count if its node crashes for good before it restarts")
-    func crashDuringWipe() throws {
-        #expect(
-            try hasNoEffect("kind = 'wipe', select = 'node:2', for = '3s'", after: "kind = 'permanent-crash', select = 'node:2'", at: "7s"))
+    @Test("fault targets: a backend's failure needs a health check and an agent that can run it")
+    func uncheckedBackend() throws {
+        let (failure, register) = ("kind = 'backend-failure', select = 'node:1', for = '2s'", "kind = 'register', select = 'node:1'")
+        #expect(try !hasNoEffect(failure, after: "\(register), check = 'ttl'"))
+        #expect(try hasNoEffect(failure, after: "\(register), check = 'none'"))
+        #expect(try hasNoEffect(failure, after: register, and: "kind = 'pause', select = 'node:1', at = '5s', for = '4s'"))
+    }
+
+    @Test("fault targets: a container that has exited can be removed, but cannot crash")
+    func exitedContainer() throws {
+        let container = "kind = 'container', select = 'node:1', as ="
+        let (start, crash) = ("\(container) 'start'", "\(container) 'crash', at = '4s'")
+        #expect(try !hasNoEffect("\(container) 'remove'", after: start, and: crash))
+        #expect(try hasNoEffect("\(container) 'crash'", after: start, and: crash))
+    }
+
+    @Test("fault targets: a clone needs a source with a database")
+    func emptySource() throws {
+        let clone = "kind = 'clone', select = 'node:2', of = 'node:1', for = '1s'"
+        #expect(try !hasNoEffect(clone, after: "kind = 'crash', select = 'node:1', for = '6s'"))
+        #expect(try hasNoEffect(clone, after: "kind = 'wipe', select = 'node:1', for = '6s'"))
+    }
+
+    @Test("fault targets: a disk fault does not count if its node crashes for good before it restarts", arguments: ["wipe", "bit-flip"])
+    func crashDuringDiskFault(kind: String) throws {
+        let crash = "kind = 'permanent-crash', select = 'node:2'"
+        #expect(try hasNoEffect("kind = '\(kind)', select = 'node:2', for = '3s'", after: crash, at: "7s"))
+    }
+
+    @Test("fault targets: faults on a dead node do not count for keeping it down when another one ends")
+    func overlapOnDeadNode() throws {
+        let (crash, dead) = ("kind = 'crash', select = 'node:2', for = '3s'", "kind = 'permanent-crash', select = 'node:2', at = '5s'")
+        #expect(try !hasNoEffect(crash, after: crash, at: "4s"))
+        #expect(try hasNoEffect(crash, after: crash, at: "4s", and: dead))
+    }
+
+    @Test(
+        "fault targets: a clock's error needs an agent that runs while it lasts", arguments: ["skew', by = '1s", "drift', rate = '200ppm"])
+    func clockOfStoppedNode(kind: String) throws {
+        let crash = "kind = 'crash', select = 'node:2', for = '3s'"
+        #expect(try !hasNoEffect("kind = 'clock-\(kind)', select = 'node:2', for = '3s'", after: crash, at: "5s"))
+        #expect(try hasNoEffect("kind = 'clock-\(kind)', select = 'node:2', for = '1s'", after: crash, at: "5s"))
     }
 
     @Test("fault targets: a disk fault needs a node that runs again", arguments: ["wipe", "bit-flip", "reused-address"])

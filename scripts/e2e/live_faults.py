@@ -10,7 +10,7 @@ from typing import Any
 from development import children, runs
 from live import WIDE, live, write
 from live_applications import CHECKS, failures
-from support import Workspace, check, check_equal, nightly, time_limit, timed, wait_until
+from support import Workspace, check, check_equal, nightly, run, time_limit, timed, wait_until
 
 MARKS = [timed, time_limit(300)]
 WITH_CA = """
@@ -20,9 +20,12 @@ workload = [{ kind = "upsert", rate = "3/s", at = "node:1" }]
 """
 
 
+def head(seconds: int, drain: int = 8) -> str:
+    return f'format = 1\nname = "faults"\nabout = "Faults."\nrun = {{ duration = "{seconds}s", warmup = "0s", drain = "{drain}s" }}\n'
+
+
 def report_of(workspace: Workspace, text: str, seconds: int, drain: int = 8, expect: int | None = None) -> dict[str, Any]:
-    head = f'format = 1\nname = "faults"\nabout = "Faults."\nrun = {{ duration = "{seconds}s", warmup = "0s", drain = "{drain}s" }}\n'
-    done = live(workspace, write(workspace, head + text), "--json", *WIDE, expect=expect)
+    done = live(workspace, write(workspace, head(seconds, drain) + text), "--json", *WIDE, expect=expect)
     check(done.stdout, f"the run has no report: {done.stderr}")
     return {**json.loads(done.stdout), "stderr": done.stderr}
 
@@ -121,24 +124,64 @@ fault = [
         check_failures(report, cause)
 
 
-def test_faults_on_dead_nodes(workspace: Workspace) -> None:
-    """Nor does it get one from the rows or the backend of a dead node, or from a clone of a node that has no database."""
-    report = report_of(workspace, """
-topology.nodes = 5
-node.defaults = "agent"
+def check_missed(workspace: Workspace, faults: str, nodes: int = 4) -> None:
+    """Both engines find that exactly the faults whose IDs begin with `missed` had no effect."""
+    text = f"""
+topology.nodes = {nodes}
+node = {{ defaults = "agent", ca.lifetime = "1h" }}
 schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
-workload = [{ kind = "sql", rate = "4/s", at = "node:1", sql = "INSERT INTO flags VALUES ({id}, 1)" }]
-fault = [
-  { kind = "register", select = "node:4", at = "0s" },
-  { kind = "permanent-crash", select = "node:4", at = "2s" },
-  { kind = "foreign-write", select = "node:4", at = "3s" },
-  { kind = "backend-failure", select = "node:4", at = "3s", for = "2s" },
+workload = [{{ kind = "sql", rate = "8/s", at = "node:0", sql = "INSERT INTO flags VALUES ({{id}}, 1)" }}]
+fault = [{faults}]
+""" + CHECKS
+    live_report = report_of(workspace, text, seconds=18, expect=2)
+    done = run([workspace.patina, "sim", "run", write(workspace, head(18) + text), "--json"], cwd=workspace.directory, expect=2)
+    for engine, report in (("live", live_report), ("simulated", json.loads(done.stdout))):
+        found = set(re.findall(r"([\w-]+) had no effect", " ".join(failures(report))))
+        check_equal(found, set(re.findall(r"missed-[\w-]+", faults)), f"the faults without an effect in the {engine} run")
+
+
+def test_faults_on_dead_node(workspace: Workspace) -> None:
+    """Faults of processes, clocks, links and backends count on a running node, but not on one that never runs again."""
+    faults = ["{ kind = 'register', select = '*', at = '0s' }", "{ kind = 'permanent-crash', select = 'node:3', at = '2s' }"]
+    for kind, keys, running in (
+        ("crash", "at = '5s', for = '1s'", 2), ("pause", "at = '8s', for = '1s'", 2), ("slow-cpu", "at = '3s', for = '1s'", 1),
+        ("clock-skew", "at = '3s', for = '1s', by = '1s'", 1), ("loss", "at = '3s', for = '2s', share = '50%'", 1),
+        ("connection-reset", "at = '3s'", 1), ("backend-failure", "at = '3s', for = '1s'", 1),
+    ):
+        faults.append(f"{{ id = 'missed-{kind}', kind = '{kind}', select = 'node:3', {keys} }}")
+        faults.append(f"{{ kind = '{kind}', select = 'node:{running}', {keys} }}")
+    faults.append("{ id = 'missed-write', kind = 'foreign-write', select = 'node:3', at = '3s' }")
+    check_missed(workspace, ",\n".join(faults))
+
+
+def test_faults_without_target(workspace: Workspace) -> None:
+    """A clone needs a source with a database, and a backend's failure a check. A drain needs only one of its services."""
+    check_missed(workspace, nodes=5, faults="""
+  { kind = "register", select = "node:1", at = "0s", check = "none" },
+  { id = "missed-unchecked", kind = "backend-failure", select = "node:1", at = "2s", for = "2s" },
+  { kind = "drain", select = "node:1", at = "5s", for = "1s", services = ["api", "web"] },
+  { id = "checked", kind = "register", select = "node:4", at = "0s" },
+  { kind = "create-join-token", by = "node:0", at = "0s" },
+  { kind = "join", select = "node:4", at = "3s", for = "4s" },
+  { id = "missed-replaced", kind = "backend-failure", select = "node:4", at = "8s", for = "2s" },
   { kind = "wipe", select = "node:3", at = "2s", for = "3s" },
-  { kind = "clone", select = "node:2", of = "node:3", at = "3s", for = "1s" },
+  { id = "missed-clone", kind = "clone", select = "node:2", of = "node:3", at = "3s", for = "1s" },
+""")
+
+
+def test_disk_faults_and_restarts(workspace: Workspace) -> None:
+    """A restore on a dead node has no effect, but a bit flip that keeps the agent from starting has one."""
+    report = report_of(workspace, """
+topology.nodes = 4
+workload = [{ kind = "upsert", rate = "3/s", at = "node:0" }]
+fault = [
+  { kind = "permanent-crash", select = "node:3", at = "1s" },
+  { kind = "restore-backup", select = "node:3", at = "4s", for = "1s", age = "1s" },
+  { kind = "bit-flip", select = "node:2", at = "3s", for = "1s", file = "database", bits = 1000 },
 ]
-""" + CHECKS, seconds=14, expect=2)
-    for cause in ("foreign-write had no effect", "backend-failure had no effect", "clone had no effect: its source"):
-        check_failures(report, cause)
+""" + CHECKS, seconds=14, expect=1)
+    check_failures(report, "restore-backup")
+    check("bit-flip" not in failures(report)[0], f"the bit flip does not count: {failures(report)}")
 
 
 def test_children_are_contained(workspace: Workspace) -> None:

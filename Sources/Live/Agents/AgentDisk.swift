@@ -82,15 +82,16 @@ struct AgentDisk: Sendable {
         }
     }
 
-    /// Flips random bits in a file, unless it is empty or missing.
-    func flip(_ node: Int, _ file: DiskFault.File, bits: Int, using random: inout Random) throws(LiveError) {
+    /// Flips random bits in a file. Returns false if it is empty or missing.
+    func flip(_ node: Int, _ file: DiskFault.File, bits: Int, using random: inout Random) throws(LiveError) -> Bool {
         let path = files.database(node) + file.suffix
-        guard var bytes = try? Files.read(path), !bytes.isEmpty else { return }
+        guard var bytes = try? Files.read(path), !bytes.isEmpty else { return false }
         for _ in 0..<bits { bytes[random.below(bytes.count)] ^= 1 << UInt8(random.below(8)) }
         do throws(SystemError) {
             try Files.write(bytes, to: path)
         } catch {
             throw LiveError("cannot write \(path): \(error.reason)")
         }
+        return true
     }
 }

@@ -51,8 +51,14 @@ actor AgentFleet {
     /// Unexpected exits and other failures that no fault caused.
     private(set) var incidents: [String] = []
     private var isEnding = false
+    private let runningChanged: @Sendable (Bool, Int) -> Void
 
-    init(executable: String, files: AgentFiles, addresses: LoopbackPlan, builtInTables: [String]) {
+    /// - Parameter runningChanged: receives whether a node has a process, after each start and exit.
+    init(
+        executable: String, files: AgentFiles, addresses: LoopbackPlan, builtInTables: [String],
+        runningChanged: @escaping @Sendable (_ isRunning: Bool, _ node: Int) -> Void = { _, _ in }
+    ) {
+        self.runningChanged = runningChanged
         self.executable = executable
         self.files = files
         self.addresses = addresses
@@ -121,6 +127,7 @@ actor AgentFleet {
         }
         children[node] = child
         processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .started))
+        runningChanged(true, node)
         Task { try await provideTables(at: node, child) }
     }
 
@@ -157,6 +164,7 @@ actor AgentFleet {
 
     private func ended(_ node: Int, _ how: String, at now: Instant) {
         processEvents.append(ProcessEvent(node: node, at: now, kind: .ended))
+        runningChanged(children[node]?.hasEnded == false, node)
         guard let child = children[node], child.hasEnded, expected.remove(child.identifier) == nil, !isEnding, !damaged.contains(node)
         else { return }
         incidents.append("node:\(node) \(how) unexpectedly; last lines of its log:\n\(files.endOfLog(node))")

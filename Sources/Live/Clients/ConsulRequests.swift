@@ -1,3 +1,4 @@
+import PatinaJSON
 import PatinaProtocol
 import PatinaWeb
 
@@ -25,11 +26,19 @@ struct ConsulRequests: Sendable {
 
     func renewCheck(of service: String) async throws { try await send("PUT", "/v1/agent/check/pass/service:\(Self.escaped(service))") }
 
-    private func send(_ method: String, _ target: String, body: [UInt8]? = nil) async throws {
+    func hasCheck(for service: String) async throws -> Bool {
+        try JSONValue(json: try await send("GET", "/v1/agent/checks"))["service:\(service)"] != nil
+    }
+
+    @discardableResult
+    private func send(_ method: String, _ target: String, body: [UInt8]? = nil) async throws -> [UInt8] {
         let request = ClientRequest(method, target, body: body ?? [])
         let response = try await Self.http.send(request, to: .plain(address), timeout: Self.timeout, coversBody: true)
-        let text = String(decoding: try await response.collect(), as: UTF8.self)
-        guard response.head.status == 200 else { throw LiveError("\(method) \(target) returned \(response.head.status): \(text)") }
+        let answer = try await response.collect()
+        guard response.head.status == 200 else {
+            throw LiveError("\(method) \(target) returned \(response.head.status): \(String(decoding: answer, as: UTF8.self))")
+        }
+        return answer
     }
 
     private static func escaped(_ text: String) -> String {

@@ -25,7 +25,7 @@ actor LiveServiceHost {
     private let agent: ConsulRequests
     private let fleet: AgentFleet
     private var instances: [String: Instance] = [:]
-    /// The firings that have made the backend of a registered instance fail while the agent was running.
+    /// The firings that have made a backend fail while a running agent had a check for it.
     private(set) var effectiveFailures: Set<Int> = []
 
     init(node: Int, addresses: LoopbackPlan, fleet: AgentFleet) {
@@ -49,8 +49,8 @@ actor LiveServiceHost {
     func perform(_ action: ServiceAction, firing: Int, isEnd: Bool) async throws {
         switch action.change {
         case .register(let check): for name in action.services { try await register(name, with: check) }
-        case .deregister: for name in action.services { try await deregister(name) }
-        case .drain: for name in action.services { try await drain(name, !isEnd) }
+        case .deregister: try await request(for: action.services) { try await deregister($0) }
+        case .drain: try await request(for: action.services) { try await drain($0, !isEnd) }
         case .fail(let hangs): for name in action.services { try setFailure(of: name, firing: firing, hangs: isEnd ? nil : hangs) }
         case .random(let seed):
             var random = Random(seed: seed).fork("node", UInt64(node))
@@ -66,12 +66,22 @@ actor LiveServiceHost {
         case .register(let service, let check): try await register(service, with: check)
         case .deregister(let service): try await deregister(service)
         }
-        await noteFailures()
     }
 
+    /// Asks the agent, because a new machine has lost what was registered on the old one.
     private func noteFailures() async {
-        let firings = instances.values.filter { $0.check != nil }.flatMap { $0.failures.compactMap(\.firing) }
-        if !firings.isEmpty, await fleet.responsive.contains(node) { effectiveFailures.formUnion(firings) }
+        for (name, instance) in instances {
+            let firings = instance.failures.compactMap(\.firing)
+            guard !effectiveFailures.isSuperset(of: firings), await fleet.responsive.contains(node) else { continue }
+            if (try? await agent.hasCheck(for: name)) == true { effectiveFailures.formUnion(firings) }
+        }
+    }
+
+    /// Sends a request for every service, and fails only if all of them do.
+    private func request(for services: [String], _ send: (String) async throws -> Void) async throws {
+        var errors: [any Error] = []
+        for name in services { do { try await send(name) } catch { errors.append(error) } }
+        if errors.count == services.count, let error = errors.first { throw error }
     }
 
     private func instance(_ name: String) throws -> Instance {

@@ -49,8 +49,9 @@ struct ProcessStep: Sendable {
     /// The time of the step, relative to the start of the run.
     let at: Instant
     let kind: Kind
-    /// The index of the occurrence in the fault plan, if this step begins one.
+    /// The index of the occurrence in the fault plan, unless the step belongs to a workload.
     var firing: Int?
+    var isEnd = false
 
     /// The steps of all faults of processes, files and clocks, and the schema changes of workloads, in time order.
     ///
@@ -64,7 +65,7 @@ struct ProcessStep: Sendable {
         for (firing, occurrence) in plan.occurrences.enumerated() {
             let (begin, end) = try kinds(of: occurrence, scenario)
             if let begin { steps.append(ProcessStep(at: occurrence.start, kind: begin, firing: firing)) }
-            if let end, let time = occurrence.end { steps.append(ProcessStep(at: time, kind: end)) }
+            if let end, let time = occurrence.end { steps.append(ProcessStep(at: time, kind: end, firing: firing, isEnd: true)) }
         }
         return steps.enumerated().sorted { ($0.element.at, $0.offset) < ($1.element.at, $1.offset) }.map(\.element)
     }

@@ -32,6 +32,7 @@ final class Relay: @unchecked Sendable {
         /// The thread is gone.
         var hasEnded = false
         var guestNode: Int?
+        var running: Set<Int> = []
     }
 
     private struct Route {
@@ -107,6 +108,11 @@ final class Relay: @unchecked Sendable {
     /// New enrollment clients use the links of this node. With nil, they bypass all links.
     func attributeGuests(to node: Int?) { control.withLock { $0.guestNode = node } }
 
+    /// A fault has an effect only on datagrams for a node whose agent has a process.
+    func setRunning(_ isRunning: Bool, node: Int) {
+        control.withLock { if isRunning { $0.running.insert(node) } else { $0.running.remove(node) } }
+    }
+
     /// The statistics so far. The relay keeps running.
     func snapshot() -> RelayReport {
         control.withLock {
@@ -126,6 +132,7 @@ final class Relay: @unchecked Sendable {
     private var current: RelayReport {
         var report = report
         report.socketDrops = sockets.drops - dropsAtZero
+        report.effects = network.marks
         return report
     }
 
@@ -203,11 +210,15 @@ final class Relay: @unchecked Sendable {
         let zero = zero ?? began
         let scenario = Instant.zero + (began - zero)
         strike(until: scenario)
-        if network.isCut(from: from, to: to) { return count { $0.cut += 1 } }
+        let isReceiverUp = control.withLock { $0.running.contains(to) }
+        if network.isCut(from: from, to: to) {
+            if isReceiverUp { network.noteCut(from: from, to: to) }
+            return count { $0.cut += 1 }
+        }
         // The scenario's clock stands still until the run begins, so the queues would never drain.
         let departure = self.zero == nil ? scenario : network.queueDatagram(arrival.count, from: from, to: to, at: scenario)
         guard let departure else { return count { $0.queueFull += 1 } }
-        switch network.sendDatagram(bytes.count, from: from, to: to, at: departure) {
+        switch network.sendDatagram(bytes.count, from: from, to: to, at: departure, isReceiverUp: isReceiverUp) {
         case .delivered(let at): hold(bytes, route, until: zero + (at - .zero))
         case .deliveredTwice(let first, let second):
             count { $0.doubled += 1 }

@@ -17,6 +17,8 @@ package struct RelayReport: Sendable {
     package internal(set) var unroutable: UInt64 = 0
     /// When the first datagram was lost to the link's rate of loss; nil when none was.
     package internal(set) var firstLoss: Instant?
+    /// What the network faults did to datagrams for running agents.
+    var effects = FaultEffects()
 
     // Timing accuracy.
 

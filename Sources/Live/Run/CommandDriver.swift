@@ -58,14 +58,14 @@ final class CommandDriver: Sendable {
         }
     }
 
-    /// Making a backend fail always succeeds, but it has no effect unless the instance is registered with a running agent meanwhile.
+    /// Making a backend fail always succeeds, but it has no effect unless a running agent has a check for it meanwhile.
     /// A failure can outlast the last request, so call this when the scenario has ended.
     func noteUnusedBackends() async {
         var effective: Set<Int> = []
         for host in services { effective.formUnion(await host.effectiveFailures) }
         for step in plan.commands where !effective.contains(step.firing) {
             guard case .service(let action, _) = step.kind, case .fail = action.change else { continue }
-            record.withLock { $0.failures[step.firing] = "no instance of its services was registered on a running node" }
+            record.withLock { $0.failures[step.firing] = "no instance of its services had a health check on a running node" }
         }
     }
 

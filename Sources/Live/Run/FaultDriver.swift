@@ -16,20 +16,31 @@ struct FaultDriver: Sendable {
         var lateness = Duration.zero
         /// Why a firing had no effect, by its index in the fault plan.
         var failures: [Int: String] = [:]
-        /// The nodes on which each `foreign-write` has changed rows.
-        var foreignWrites: [Int: [Int]] = [:]
+        /// When each firing's first step began, and when its last one was done.
+        var began: [Int: Instant] = [:]
+        var ended: [Int: Instant] = [:]
+        /// The nodes whose files each `foreign-write` or `bit-flip` has changed.
+        var changedNodes: [Int: [Int]] = [:]
     }
 
     /// Runs until the last fault, or until the task is cancelled.
     func run(zero: Instant) async throws -> Result {
         var result = Result()
-        for firing in plan.processes.compactMap(\.firing) { result.failures[firing] = "the run ended before it could be injected" }
+        for firing in plan.processes.filter({ !$0.isEnd }).compactMap(\.firing) {
+            result.failures[firing] = "the run ended before it could be injected"
+        }
         for step in plan.processes {
             let due = zero + (step.at - .zero)
             do { try await Monotonic.sleep(until: due) } catch { break }
-            result.lateness = max(result.lateness, Monotonic.now - due)
+            let began = Monotonic.now
+            result.lateness = max(result.lateness, began - due)
             let failure = try await perform(step, &result)
-            if let firing = step.firing { result.failures[firing] = failure }
+            guard let firing = step.firing else { continue }
+            if step.isEnd {
+                result.ended[firing] = Monotonic.now
+            } else {
+                (result.began[firing], result.failures[firing]) = (began, failure)
+            }
         }
         return result
     }
@@ -78,7 +89,7 @@ struct FaultDriver: Sendable {
             var random = Random(seed: plan.seed).fork("rows \(step.at)")
             let changed = action.nodes.filter { files.disk.write(action, to: table, at: $0, using: &random) }
             if changed.isEmpty { return "it could change no row of \(table.name)" }
-            if let firing = step.firing { result.foreignWrites[firing] = changed }
+            if let firing = step.firing { result.changedNodes[firing] = changed }
         case .slowDown(let nodes, let time): for node in nodes { await fleet.slowDown(node, by: time) }
         case .speedUp(let nodes, let time): for node in nodes { await fleet.speedUp(node, by: time) }
         case .reset(let nodes):
@@ -101,7 +112,9 @@ struct FaultDriver: Sendable {
             for node in nodes {
                 await fleet.noteDamage(node)
                 var random = Random(seed: plan.seed).fork("bits \(step.at)", UInt64(node))
-                try files.disk.flip(node, file, bits: bits, using: &random)
+                if try files.disk.flip(node, file, bits: bits, using: &random), let firing = step.firing {
+                    result.changedNodes[firing, default: []].append(node)
+                }
                 try await fleet.revive(node)
             }
         case .expireCertificates(let nodes):

@@ -50,7 +50,9 @@ struct LiveRun: Sendable {
             let relay = try Relay(
                 nodes: plan.nodes, network: plan.makeNetwork(), timeline: plan.network, random: Random(seed: plan.seed).fork("flips"),
                 admitsGuests: plan.scenario.node.certificateSeconds != nil, stall: stall)
-            let fleet = AgentFleet(executable: executable, files: files, addresses: relay.plan, builtInTables: plan.tablesCreatedByWrite)
+            let fleet = AgentFleet(
+                executable: executable, files: files, addresses: relay.plan, builtInTables: plan.tablesCreatedByWrite
+            ) { relay.setRunning($0, node: $1) }
             relay.start()
             do {
                 return try await run(files, relay, fleet)

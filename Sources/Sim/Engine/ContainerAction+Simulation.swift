@@ -8,7 +8,7 @@ extension ContainerAction: SimulatedFault {
             case .failure(let failure): engine.begin(failure, firing: firing)
             case .step(let step):
                 let instances = services.map(machine.instance)
-                let hasTarget = step == .start || instances.contains(where: engine.hasContainer)
+                let hasTarget = instances.contains { engine.canPerform(step, on: $0) }
                 for instance in instances { engine.perform(step, on: instance, hasProbe: hasProbe) }
                 guard hasTarget else { return }
             case .random(let seed):

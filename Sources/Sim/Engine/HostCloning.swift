@@ -22,7 +22,7 @@ struct HostCloning {
         host.schemaChange = source.schemaChange
         simulation.sharedIdentities.insert(source.identity)
         simulation.losses.databases[host.index] = simulation.losses.databases[source.index]
-        return true
+        return files[SimulatedHost.databasePath] != nil
     }
 
     /// Gives an empty disk the database of the machine image, in which an agent has run once, and then does what `patina init` causes.

@@ -24,11 +24,12 @@ extension FaultAction {
 extension ClockAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for (node, by) in steps { simulation.hosts[node].wall.step(by: by) }
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: steps.map(\.node))
     }
 
     package func end(in simulation: Simulation, firing: Int) {
         guard isReverted else { return }
+        simulation.faultEffects.cancelPending(of: firing)
         for (node, by) in steps { simulation.hosts[node].wall.step(by: .zero - by) }
     }
 }
@@ -36,10 +37,11 @@ extension ClockAction: SimulatedFault {
 extension DriftAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.hosts[node].wall.drift(by: partsPerMillion, firing: firing) }
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: nodes)
     }
 
     package func end(in simulation: Simulation, firing: Int) {
+        simulation.faultEffects.cancelPending(of: firing)
         for node in nodes { simulation.hosts[node].wall.endDrift(firing: firing) }
     }
 }
@@ -120,10 +122,13 @@ extension LeaveAction: SimulatedFault {
 extension ListenerFailureAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.hosts[node].listenerFailures += 1 }
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: nodes)
     }
 
-    package func end(in simulation: Simulation, firing: Int) { for node in nodes { simulation.hosts[node].listenerFailures -= 1 } }
+    package func end(in simulation: Simulation, firing: Int) {
+        simulation.faultEffects.cancelPending(of: firing)
+        for node in nodes { simulation.hosts[node].listenerFailures -= 1 }
+    }
 }
 
 extension PauseAction: SimulatedFault {
@@ -186,14 +191,14 @@ extension CertificateAction: SimulatedFault {
 extension SchemaAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.changeSchema(of: simulation.hosts[node], to: change) }
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: nodes)
     }
 }
 
 extension UpgradeAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.wires.change(simulation.hosts[node], to: wire) }
-        simulation.faultEffects.mark(firing)
+        simulation.markEffect(of: firing, on: nodes)
     }
 }
 

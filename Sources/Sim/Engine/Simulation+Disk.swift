@@ -48,7 +48,9 @@ extension Simulation {
             let host = hosts[node]
             guard let disk = host.disk else { continue }
             switch action.fault {
-            case .powerLoss, .bitFlip: hold(host, by: firing)
+            case .powerLoss: hold(host, by: firing)
+            // Stopping the node is not enough: an agent must start on a flipped bit.
+            case .bitFlip: break
             case .wipe, .restoreBackup, .clone: markEffect(of: firing, on: host)
             // These faults take effect only when the disk is used.
             case .tornWrite, .errors, .full, .slow: host.diskFaults.append(firing)
@@ -126,7 +128,7 @@ extension Simulation {
         }
     }
 
-    /// Returns false if the disk has stayed as it was.
+    /// Returns false if the disk has stayed as it was, or if the source of a clone had no database.
     @discardableResult
     func replace(_ disk: SimulatedDisk, of host: SimulatedHost, by fault: DiskFault, backup: DiskCopy? = nil, renewsActor: Bool = false)
         -> Bool

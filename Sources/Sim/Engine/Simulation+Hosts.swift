@@ -12,6 +12,8 @@ extension Simulation {
         if host.isUp { faultEffects.mark(firing) } else { faultEffects.markAtStart(of: host.index, by: firing) }
     }
 
+    func markEffect(of firing: Int, on nodes: [Int]) { for node in nodes { markEffect(of: firing, on: hosts[node]) } }
+
     /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: SimulatedHost) { if open(host) { begin(host) } }
 
@@ -19,7 +21,7 @@ extension Simulation {
     func open(_ host: SimulatedHost) -> Bool {
         guard host.process == nil, clock.now >= host.startAt else { return false }
         guard host.heldDownBy == 0, host.pausedBy == 0 else {
-            for firing in host.holders { faultEffects.mark(firing) }
+            markHolders(of: host)
             return false
         }
         faultEffects.nodeStarts(host.index)
@@ -177,7 +179,13 @@ extension Simulation {
     func release(_ host: SimulatedHost, from firing: Int) {
         host.holders.removeAll { $0 == firing }
         // The remaining faults now keep the process from running.
-        if host.isUp { for other in host.holders { faultEffects.mark(other) } }
+        if host.isUp { markHolders(of: host) }
+    }
+
+    /// Credits the faults that keep a process from running. Once one of them does so for good, the others add nothing.
+    private func markHolders(of host: SimulatedHost) {
+        let permanent = host.holders.first { faults.occurrences[$0].end == nil }
+        for firing in permanent.map({ [$0] }) ?? host.holders { faultEffects.mark(firing) }
     }
 
     package func faultStarts(_ index: Int) {

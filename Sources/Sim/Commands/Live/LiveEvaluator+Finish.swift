@@ -111,33 +111,11 @@ extension LiveEvaluator {
         }
     }
 
-    private func hasRun(_ node: Int, after instant: Instant) -> Bool {
-        evidence.processes.contains { $0.node == node && $0.ended.map { time($0) > instant } ?? true }
-    }
-
-    /// A firing counts as effective unless its driver has reported a failure, or no agent has used the disks that it changed.
     private func faultChecks() -> [SimulationReport.CheckResult] {
-        var marks = FaultEffects()
         for (firing, occurrence) in evidence.faults.occurrences.enumerated() {
-            if let reason = evidence.commands.failures[firing] {
-                referee.refusals[occurrence.fault] = reason
-                continue
-            }
-            guard let disks = (occurrence.action as? DiskAction)?.nodes ?? evidence.foreignWrites[firing] else {
-                marks.mark(firing)
-                continue
-            }
-            for node in disks where hasRun(node, after: occurrence.end ?? occurrence.start) {
-                marks.mark(firing)
-                if scenario.faults[occurrence.fault].replacesDisk { marks.markReplaced(node: node, by: firing) }
-            }
+            if let reason = evidence.commands.failures[firing] { referee.refusals[occurrence.fault] = reason }
         }
-        for join in evidence.trust.finishedJoins where hasRun(join.node, after: time(join.time)) {
-            marks.markReplaced(node: join.node, by: join.firing)
-        }
-        referee.marks = marks
-        // The marks have no counts of datagrams, which the report would show as zero.
-        defer { referee.marks = nil }
+        referee.marks = evidence.effects
         return referee.faultChecks
     }
 

@@ -24,8 +24,8 @@ package struct LiveEvidence: Sendable {
     /// Each agent's tables at the end, or nil if it was not running.
     package var tables: [Tables?] = []
     package var commands = Commands()
-    /// The nodes on which each `foreign-write` has changed rows, by its index in the fault plan.
-    package var foreignWrites: [Int: [Int]] = [:]
+    /// What the faults were seen to do, or nil if that was not observed.
+    package var effects: FaultEffects?
     package var trust = Trust()
     package var subscriptions: [Subscription] = []
     /// The bootstrap peers of each agent.

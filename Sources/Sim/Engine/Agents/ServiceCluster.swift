@@ -69,10 +69,11 @@ final class ServiceCluster: @unchecked Sendable {
         }
     }
 
-    /// The firings that are making the backend of a registered instance fail, while its agent runs.
+    /// The firings that are making a backend fail, while a running agent has a check for it.
     func effectiveFailures(at host: SimulatedHost) -> [Int] {
-        guard host.isUp else { return [] }
-        return machines[host.index].instances.filter { $0.isRegistered != false }.flatMap { $0.failures.compactMap(\.firing) }
+        guard host.isUp, host.pausedBy == 0 else { return [] }
+        let checked = machines[host.index].instances.filter { $0.isRegistered != false && $0.checks.contains { $0 != .none } }
+        return checked.flatMap { $0.failures.compactMap(\.firing) }
     }
 
     /// Returns whether the host took the request.

@@ -42,7 +42,10 @@ final class SimulatedEngine: ContainerEngineDriver, @unchecked Sendable {
 
     // MARK: Faults
 
-    func hasContainer(of instance: SimulatedInstance) -> Bool { containers.contains { $0.instance === instance && $0.id != nil } }
+    /// A container that has exited can only be started or removed.
+    func canPerform(_ step: ContainerAction.Step, on instance: SimulatedInstance) -> Bool {
+        step == .start || containers.contains { $0.instance === instance && $0.id != nil && (step == .remove || $0.exitCode == nil) }
+    }
 
     /// - Parameter hasProbe: applies to the container's first start.
     func perform(_ step: ContainerAction.Step, on instance: SimulatedInstance, hasProbe: Bool = false) {

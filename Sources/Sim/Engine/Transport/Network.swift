@@ -30,7 +30,7 @@ package struct Network {
     /// Clogs that have ended, with the time.
     private var freed: [(at: Instant, disturbance: LinkDisturbance)] = []
     /// The effects that network faults have had on traffic.
-    private(set) var marks = FaultEffects()
+    package private(set) var marks = FaultEffects()
     /// Nil unless the scenario limits the links of nodes.
     private(set) var nodeLinks: NodeLinks?
 
@@ -148,7 +148,7 @@ package struct Network {
 
     // MARK: Sending
 
-    /// - Parameter isHeard: the receiver is running, so that an affected datagram counts as an effect of the fault.
+    /// - Parameter isReceiverUp: the receiver is running, so that an affected datagram counts as an effect of the fault.
     package mutating func sendDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant, isReceiverUp: Bool = false) -> DatagramFate {
         let link = link(from: from, to: to)
         guard !disturbances.isEmpty else { return models[Int(links[link].model)].sendDatagram(bytes, at: now, over: &links[link].state) }
@@ -234,7 +234,7 @@ package struct Network {
     // MARK: What partitions did
 
     /// Records that a partition stopped a datagram to a running process.
-    mutating func noteCut(from: Int, to: Int) {
+    package mutating func noteCut(from: Int, to: Int) {
         for (firing, partition) in partitions where partition.cuts(from: from, to: to) { marks.mark(firing, datagrams: 1) }
     }
 

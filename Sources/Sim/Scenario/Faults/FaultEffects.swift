@@ -1,6 +1,6 @@
 /// Records which fault occurrences had an effect in a run, by their index in the `FaultPlan`. The report uses it to flag faults that did
 /// nothing.
-package struct FaultEffects {
+package struct FaultEffects: Sendable {
     /// The number of datagrams that each occurrence dropped, changed or delayed; nil if it has had no effect yet.
     private var datagrams: [UInt64?] = []
     /// The disks that each firing has replaced. A refused join counts, because a scenario may be about the refusal.
@@ -13,6 +13,9 @@ package struct FaultEffects {
     package mutating func markAtStart(of node: Int, by firing: Int, isReplacement: Bool = false) {
         pending.append((firing, node, isReplacement))
     }
+
+    /// Call when a firing undoes its changes, so that an agent that starts later does not meet them.
+    package mutating func cancelPending(of firing: Int) { pending.removeAll { $0.firing == firing } }
 
     package mutating func nodeStarts(_ node: Int) {
         for change in pending where change.node == node {

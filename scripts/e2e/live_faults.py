@@ -142,7 +142,7 @@ fault = [{faults}]
 
 def test_faults_on_dead_node(workspace: Workspace) -> None:
     """Faults of processes, clocks, links and backends count on a running node, but not on one that never runs again."""
-    faults = ["{ kind = 'register', select = '*', at = '0s' }", "{ kind = 'permanent-crash', select = 'node:3', at = '2s' }"]
+    faults = ["{ kind = 'register', select = '*', at = '2s' }", "{ kind = 'permanent-crash', select = 'node:3', at = '2500ms' }"]
     for kind, keys, running in (
         ("crash", "at = '5s', for = '1s'", 2), ("pause", "at = '8s', for = '1s'", 2), ("slow-cpu", "at = '3s', for = '1s'", 1),
         ("clock-skew", "at = '3s', for = '1s', by = '1s'", 1), ("loss", "at = '3s', for = '2s', share = '50%'", 1),
@@ -157,13 +157,13 @@ def test_faults_on_dead_node(workspace: Workspace) -> None:
 def test_faults_without_target(workspace: Workspace) -> None:
     """A clone needs a source with a database, and a backend's failure a check. A drain needs only one of its services."""
     check_missed(workspace, nodes=5, faults="""
-  { kind = "register", select = "node:1", at = "0s", check = "none" },
-  { id = "missed-unchecked", kind = "backend-failure", select = "node:1", at = "2s", for = "2s" },
+  { kind = "register", select = "node:1", at = "2s", check = "none" },
+  { id = "missed-unchecked", kind = "backend-failure", select = "node:1", at = "3s", for = "2s" },
   { kind = "drain", select = "node:1", at = "5s", for = "1s", services = ["api", "web"] },
-  { id = "checked", kind = "register", select = "node:4", at = "0s" },
-  { kind = "create-join-token", by = "node:0", at = "0s" },
-  { kind = "join", select = "node:4", at = "3s", for = "4s" },
-  { id = "missed-replaced", kind = "backend-failure", select = "node:4", at = "8s", for = "2s" },
+  { kind = "register", select = "node:4", at = "2s" },
+  { kind = "create-join-token", by = "node:0", at = "2s" },
+  { kind = "join", select = "node:4", at = "4s", for = "4s" },
+  { id = "missed-replaced", kind = "backend-failure", select = "node:4", at = "9s", for = "1s" },
   { kind = "wipe", select = "node:3", at = "2s", for = "3s" },
   { id = "missed-clone", kind = "clone", select = "node:2", of = "node:3", at = "3s", for = "1s" },
 """)
@@ -176,12 +176,12 @@ topology.nodes = 4
 workload = [{ kind = "upsert", rate = "3/s", at = "node:0" }]
 fault = [
   { kind = "permanent-crash", select = "node:3", at = "1s" },
-  { kind = "restore-backup", select = "node:3", at = "4s", for = "1s", age = "1s" },
-  { kind = "bit-flip", select = "node:2", at = "3s", for = "1s", file = "database", bits = 1000 },
+  { id = "restore", kind = "restore-backup", select = "node:3", at = "4s", for = "1s", age = "1s" },
+  { id = "flip", kind = "bit-flip", select = "node:2", at = "3s", for = "1s", file = "database", bits = 1000 },
 ]
 """ + CHECKS, seconds=14, expect=1)
-    check_failures(report, "restore-backup")
-    check("bit-flip" not in failures(report)[0], f"the bit flip does not count: {failures(report)}")
+    check_failures(report, "restore had no effect")
+    check("flip" not in failures(report)[0], f"the bit flip does not count: {failures(report)}")
 
 
 def test_children_are_contained(workspace: Workspace) -> None:

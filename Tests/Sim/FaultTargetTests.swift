@@ -68,6 +68,13 @@ import Testing
         #expect(try hasNoEffect("\(container) 'crash'", after: start, and: crash))
     }
 
+    @Test("fault targets: an engine's outage needs an agent that runs while it lasts")
+    func engineOfStoppedNode() throws {
+        let (container, outage) = ("kind = 'container', select = 'node:2'", "kind = 'engine-failure', select = 'node:2', for = '1s'")
+        #expect(try !hasNoEffect(outage, after: container))
+        #expect(try hasNoEffect(outage, after: container, and: "kind = 'crash', select = 'node:2', at = '5s', for = '3s'"))
+    }
+
     @Test("fault targets: a clone needs a source with a database")
     func emptySource() throws {
         let clone = "kind = 'clone', select = 'node:2', of = 'node:1', for = '1s'"

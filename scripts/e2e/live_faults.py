@@ -124,13 +124,13 @@ fault = [
         check_failures(report, cause)
 
 
-def check_missed(workspace: Workspace, faults: str, nodes: int = 4) -> None:
+def check_missed(workspace: Workspace, faults: str, nodes: int = 4, workload: str = "") -> None:
     """Both engines find that exactly the faults whose IDs begin with `missed` had no effect."""
     text = f"""
 topology.nodes = {nodes}
 node = {{ defaults = "agent", ca.lifetime = "1h" }}
 schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
-workload = [{{ kind = "sql", rate = "8/s", at = "node:0", sql = "INSERT INTO flags VALUES ({{id}}, 1)" }}]
+workload = [{{ kind = "sql", rate = "8/s", at = "node:0", sql = "INSERT INTO flags VALUES ({{id}}, 1)" }}, {workload}]
 fault = [{faults}]
 """ + CHECKS
     live_report = report_of(workspace, text, seconds=18, expect=2)
@@ -151,7 +151,26 @@ def test_faults_on_dead_node(workspace: Workspace) -> None:
         faults.append(f"{{ id = 'missed-{kind}', kind = '{kind}', select = 'node:3', {keys} }}")
         faults.append(f"{{ kind = '{kind}', select = 'node:{running}', {keys} }}")
     faults.append("{ id = 'missed-write', kind = 'foreign-write', select = 'node:3', at = '3s' }")
-    check_missed(workspace, ",\n".join(faults))
+    faults.append("{ id = 'missed-limit', kind = 'node-bandwidth', select = 'node:3', at = '3s', for = '2s', rate = '1Mbit/s' }")
+    faults.append("{ id = 'missed-client', kind = 'client-away', select = 'node:3', at = '3s', for = '2s' }")
+    check_missed(workspace, ",\n".join(faults), workload='{ kind = "subscribe", at = "node:3", table = "flags" }')
+
+
+def test_overlapping_faults(workspace: Workspace) -> None:
+    """A change does not count if it is undone or overwritten before an agent runs. A crash that only prolongs an outage counts."""
+    check_missed(workspace, nodes=5, faults="""
+  { kind = "crash", select = "node:1", at = "2s", for = "2s" },
+  { kind = "crash", select = "node:1", at = "3s", for = "3s" },
+  { kind = "crash", select = "node:1", at = "5s" },
+  { id = "missed-skew", kind = "clock-skew", select = "node:1", at = "6s", by = "1s" },
+  { id = "missed-restore", kind = "restore-backup", select = "node:2", at = "3s", for = "2s", age = "1s" },
+  { kind = "wipe", select = "node:2", at = "4s", for = "2s" },
+  { kind = "pause", select = "node:3", at = "2s", for = "forever" },
+  { id = "missed-loss", kind = "loss", select = "node:3", at = "3s", for = "2s", share = "50%" },
+  { id = "missed-slow", kind = "slow-cpu", select = "node:3", at = "3s", for = "2s" },
+  { id = "missed-reset", kind = "connection-reset", select = "node:3", at = "3s" },
+  { id = "missed-crash", kind = "permanent-crash", select = "node:3", at = "6s" },
+""")
 
 
 def test_faults_without_target(workspace: Workspace) -> None:

@@ -53,7 +53,7 @@ actor AgentFleet {
     private var isEnding = false
     private let runningChanged: @Sendable (Bool, Int) -> Void
 
-    /// - Parameter runningChanged: receives whether a node has a process, after each start and exit.
+    /// - Parameter runningChanged: receives whether a node has a process that can still run, whenever that changes.
     init(
         executable: String, files: AgentFiles, addresses: LoopbackPlan, builtInTables: [String],
         runningChanged: @escaping @Sendable (_ isRunning: Bool, _ node: Int) -> Void = { _, _ in }
@@ -197,8 +197,9 @@ actor AgentFleet {
         child.signal(SIGTERM)
     }
 
-    func pause(_ node: Int) {
+    func pause(_ node: Int, isPermanent: Bool = false) {
         pausedBy[node] += 1
+        if isPermanent { runningChanged(false, node) }
         guard pausedBy[node] == 1, let child = children[node], !child.hasEnded else { return }
         child.signal(SIGSTOP)
         processEvents.append(ProcessEvent(node: node, at: Monotonic.now, kind: .paused))

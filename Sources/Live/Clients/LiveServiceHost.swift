@@ -66,6 +66,7 @@ actor LiveServiceHost {
         case .register(let service, let check): try await register(service, with: check)
         case .deregister(let service): try await deregister(service)
         }
+        await noteFailures()
     }
 
     /// Asks the agent, because a new machine has lost what was registered on the old one.

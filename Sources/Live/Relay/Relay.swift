@@ -108,7 +108,7 @@ final class Relay: @unchecked Sendable {
     /// New enrollment clients use the links of this node. With nil, they bypass all links.
     func attributeGuests(to node: Int?) { control.withLock { $0.guestNode = node } }
 
-    /// A fault has an effect only on datagrams for a node whose agent has a process.
+    /// A fault has an effect only on datagrams that an agent or an enrollment client can read.
     func setRunning(_ isRunning: Bool, node: Int) {
         control.withLock { if isRunning { $0.running.insert(node) } else { $0.running.remove(node) } }
     }
@@ -210,13 +210,14 @@ final class Relay: @unchecked Sendable {
         let zero = zero ?? began
         let scenario = Instant.zero + (began - zero)
         strike(until: scenario)
-        let isReceiverUp = control.withLock { $0.running.contains(to) }
+        let isReceiverUp = control.withLock { $0.running.contains(to) || $0.guestNode == to }
         if network.isCut(from: from, to: to) {
             if isReceiverUp { network.noteCut(from: from, to: to) }
             return count { $0.cut += 1 }
         }
         // The scenario's clock stands still until the run begins, so the queues would never drain.
-        let departure = self.zero == nil ? scenario : network.queueDatagram(arrival.count, from: from, to: to, at: scenario)
+        let departure =
+            self.zero == nil ? scenario : network.queueDatagram(arrival.count, from: from, to: to, at: scenario, isReceiverUp: isReceiverUp)
         guard let departure else { return count { $0.queueFull += 1 } }
         switch network.sendDatagram(bytes.count, from: from, to: to, at: departure, isReceiverUp: isReceiverUp) {
         case .delivered(let at): hold(bytes, route, until: zero + (at - .zero))

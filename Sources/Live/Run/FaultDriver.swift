@@ -19,7 +19,7 @@ struct FaultDriver: Sendable {
         /// When each firing's first step began, and when its last one was done.
         var began: [Int: Instant] = [:]
         var ended: [Int: Instant] = [:]
-        /// The nodes whose files each `foreign-write` or `bit-flip` has changed.
+        /// The nodes on which each `foreign-write`, `bit-flip` or `connection-reset` has succeeded.
         var changedNodes: [Int: [Int]] = [:]
     }
 
@@ -58,7 +58,9 @@ struct FaultDriver: Sendable {
         case .kill(let nodes): for node in nodes { await fleet.kill(node) }
         case .revive(let nodes): for node in nodes { try await fleet.revive(node) }
         case .leave(let nodes): for node in nodes { await fleet.leave(node) }
-        case .pause(let nodes): for node in nodes { await fleet.pause(node) }
+        case .pause(let nodes):
+            let isPermanent = step.firing.flatMap { plan.faults.occurrences[$0].end } == nil
+            for node in nodes { await fleet.pause(node, isPermanent: isPermanent) }
         case .resume(let nodes): for node in nodes { try await fleet.resume(node) }
         case .wipe(let nodes):
             for node in nodes {
@@ -93,12 +95,14 @@ struct FaultDriver: Sendable {
         case .slowDown(let nodes, let time): for node in nodes { await fleet.slowDown(node, by: time) }
         case .speedUp(let nodes, let time): for node in nodes { await fleet.speedUp(node, by: time) }
         case .reset(let nodes):
-            await withTaskGroup(of: Void.self) { group in
+            let reset = await withTaskGroup(of: Int?.self) { group in
                 // Skip agents that are paused or down, because they would not respond.
                 for node in nodes where await fleet.responsive.contains(node) {
-                    group.addTask { _ = try? await AdminClient(path: files.adminSocket(node)).send(.reconnect) }
+                    group.addTask { (try? await AdminClient(path: files.adminSocket(node)).send(.reconnect)) == nil ? nil : node }
                 }
+                return await group.reduce(into: [Int]()) { if let node = $1 { $0.append(node) } }
             }
+            if let firing = step.firing { result.changedNodes[firing] = reset }
         case .keepCopy(let nodes, let mark):
             for node in nodes {
                 try await fleet.whileStopped(node) { [disk = files.disk] () throws(LiveError) in try disk.keep(node, mark: mark) }

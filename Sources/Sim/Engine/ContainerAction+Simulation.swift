@@ -5,7 +5,10 @@ extension ContainerAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         forEachEngine(in: simulation) { engine, machine, node in
             switch change {
-            case .failure(let failure): engine.begin(failure, firing: firing)
+            case .failure(let failure):
+                engine.begin(failure, firing: firing)
+                // After a restart, the containers have other ports.
+                return simulation.markEffect(of: firing, on: simulation.hosts[node], isUndone: failure != .restart)
             case .step(let step):
                 let instances = services.map(machine.instance)
                 let hasTarget = instances.contains { engine.canPerform(step, on: $0) }

@@ -80,7 +80,7 @@ final class PendingJoin {
     }
 
     private func replaceMachine(_ grant: JoinGrant) {
-        simulation.faultEffects.markAtStart(of: host.index, by: firing, isReplacement: true)
+        simulation.markReplacedDisk(of: host, by: firing)
         if let disk = host.disk { simulation.replace(disk, of: host, by: .wipe) }
         for mark in simulation.backups.keys.sorted() { simulation.backups[mark]?[host.index] = nil }
         cluster.checker.joined(host, revocations: grant.revocations)

@@ -24,12 +24,11 @@ extension FaultAction {
 extension ClockAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for (node, by) in steps { simulation.hosts[node].wall.step(by: by) }
-        simulation.markEffect(of: firing, on: steps.map(\.node))
+        simulation.markEffect(of: firing, on: steps.map(\.node), isUndone: isReverted)
     }
 
     package func end(in simulation: Simulation, firing: Int) {
         guard isReverted else { return }
-        simulation.faultEffects.cancelPending(of: firing)
         for (node, by) in steps { simulation.hosts[node].wall.step(by: .zero - by) }
     }
 }
@@ -37,11 +36,10 @@ extension ClockAction: SimulatedFault {
 extension DriftAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.hosts[node].wall.drift(by: partsPerMillion, firing: firing) }
-        simulation.markEffect(of: firing, on: nodes)
+        simulation.markEffect(of: firing, on: nodes, isUndone: true)
     }
 
     package func end(in simulation: Simulation, firing: Int) {
-        simulation.faultEffects.cancelPending(of: firing)
         for node in nodes { simulation.hosts[node].wall.endDrift(firing: firing) }
     }
 }
@@ -122,13 +120,10 @@ extension LeaveAction: SimulatedFault {
 extension ListenerFailureAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { simulation.hosts[node].listenerFailures += 1 }
-        simulation.markEffect(of: firing, on: nodes)
+        simulation.markEffect(of: firing, on: nodes, isUndone: true)
     }
 
-    package func end(in simulation: Simulation, firing: Int) {
-        simulation.faultEffects.cancelPending(of: firing)
-        for node in nodes { simulation.hosts[node].listenerFailures -= 1 }
-    }
+    package func end(in simulation: Simulation, firing: Int) { for node in nodes { simulation.hosts[node].listenerFailures -= 1 } }
 }
 
 extension PauseAction: SimulatedFault {
@@ -136,6 +131,7 @@ extension PauseAction: SimulatedFault {
         for node in nodes {
             simulation.hold(simulation.hosts[node], by: firing)
             simulation.pause(simulation.hosts[node])
+            if simulation.faults.occurrences[firing].end == nil { simulation.hosts[node].isFrozen = true }
         }
     }
 
@@ -150,18 +146,12 @@ extension PauseAction: SimulatedFault {
 
 extension SlowAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        for node in nodes {
-            if simulation.hosts[node].isUp { simulation.faultEffects.mark(firing) }
-            simulation.hosts[node].slowdowns.append(firing)
-            simulation.slowDown(simulation.hosts[node], by: eventCost)
-        }
+        simulation.markEffect(of: firing, on: nodes, isUndone: true)
+        for node in nodes { simulation.slowDown(simulation.hosts[node], by: eventCost) }
     }
 
     package func end(in simulation: Simulation, firing: Int) {
-        for node in nodes {
-            simulation.hosts[node].slowdowns.removeAll { $0 == firing }
-            simulation.speedUp(simulation.hosts[node], by: eventCost)
-        }
+        for node in nodes { simulation.speedUp(simulation.hosts[node], by: eventCost) }
     }
 }
 
@@ -169,7 +159,7 @@ extension ResetAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
             for connection in simulation.hosts[node].connections where simulation.transport.connections[connection].isEstablished {
-                if simulation.hosts[node].isUp { simulation.faultEffects.mark(firing) }
+                if simulation.hosts[node].receives { simulation.faultEffects.mark(firing) }
                 simulation.transport.lose(connection, initiator: nil)
             }
         }
@@ -204,7 +194,7 @@ extension UpgradeAction: SimulatedFault {
 
 extension ClientAwayAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        if simulation.subscribers.hasClients(at: nodes) { simulation.faultEffects.mark(firing) }
+        simulation.markEffect(of: firing, on: nodes.filter(simulation.subscribers.hasClients), isUndone: true)
         simulation.subscribers.clientsLeave(nodes)
     }
     package func end(in simulation: Simulation, firing: Int) {
@@ -215,7 +205,7 @@ extension ClientAwayAction: SimulatedFault {
 
 extension ClientSlowAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        if simulation.subscribers.hasClients(at: nodes) { simulation.faultEffects.mark(firing) }
+        simulation.markEffect(of: firing, on: nodes.filter(simulation.subscribers.hasClients), isUndone: true)
         simulation.subscribers.clientsStall(nodes)
     }
     package func end(in simulation: Simulation, firing: Int) {

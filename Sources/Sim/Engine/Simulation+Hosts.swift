@@ -8,11 +8,16 @@ extension Simulation {
     // MARK: Start and crash
 
     /// Records that a firing has changed a machine. That is an effect only if its agent runs, now or later.
-    func markEffect(of firing: Int, on host: SimulatedHost) {
-        if host.isUp { faultEffects.mark(firing) } else { faultEffects.markAtStart(of: host.index, by: firing) }
+    ///
+    /// - Parameter isUndone: the change lasts only until the fault ends.
+    func markEffect(of firing: Int, on host: SimulatedHost, isUndone: Bool = false) {
+        guard !host.isUp || host.pausedBy > 0 else { return faultEffects.mark(firing) }
+        faultEffects.markAtStart(of: host.index, by: firing, before: isUndone ? faults.occurrences[firing].end : nil)
     }
 
-    func markEffect(of firing: Int, on nodes: [Int]) { for node in nodes { markEffect(of: firing, on: hosts[node]) } }
+    func markEffect(of firing: Int, on nodes: [Int], isUndone: Bool = false) {
+        for node in nodes { markEffect(of: firing, on: hosts[node], isUndone: isUndone) }
+    }
 
     /// Starts a process on a host, unless a fault keeps it down. It finds whatever the previous process committed.
     package func start(_ host: SimulatedHost) { if open(host) { begin(host) } }
@@ -24,7 +29,7 @@ extension Simulation {
             markHolders(of: host)
             return false
         }
-        faultEffects.nodeStarts(host.index)
+        faultEffects.agentRuns(at: host.index, from: clock.now)
         var settings = host.nextSettings(in: scenario, region: referee.region(of: host.index), hasKey: removals != nil)
         if let light = host.light {
             light.generation = max(light.generation, light.members.first { $0.actor == host.identity }?.generation ?? 0) + 1
@@ -127,7 +132,6 @@ extension Simulation {
     /// Starts the node of a newly created process.
     func begin(_ host: SimulatedHost) {
         timeline.trace.record(.started, host: host.index, at: clock.now)
-        for firing in host.slowdowns { faultEffects.mark(firing) }
         referee.started(host, in: self)
         confirmations?.checkStart(of: host)
         agents?.started(host)

@@ -12,6 +12,7 @@ extension Simulation {
         host.pausedBy -= 1
         if host.pausedBy == 0 { referee.recorder?.changed(host.index, to: host.isUp ? .up : .down, at: clock.now) }
         host.lastStalled = clock.now
+        if host.isUp, host.pausedBy == 0 { faultEffects.agentRuns(at: host.index, from: clock.now) }
         // Start a process whose start was due during the pause.
         start(host)
         schedule(host)

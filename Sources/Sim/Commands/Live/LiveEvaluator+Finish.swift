@@ -116,6 +116,8 @@ extension LiveEvaluator {
             if let reason = evidence.commands.failures[firing] { referee.refusals[occurrence.fault] = reason }
         }
         referee.marks = evidence.effects
+        // The datagrams that an expired certificate stops are not counted, and the report would show them as zero.
+        defer { referee.marks = nil }
         return referee.faultChecks
     }
 

@@ -43,7 +43,11 @@ final class SerialChecker {
         if let earlier, let now = try? host.process?.store?.declaredSchema() {
             tables = earlier.visibleTables.filter { old in
                 guard let new = now.table(id: old.id), !new.isHidden, new.name == old.name else { return true }
-                return old.columns.contains { new.column(id: $0.id)?.name != $0.name }
+                // A column's new name alone merges with any other change, so the manual promises no report. The oracle still checks it.
+                let usesRows = transaction.statements.contains {
+                    !$0.hasPrefix("ALTER") && $0.split(separator: " ").contains(old.name[...])
+                }
+                return old.columns.contains { column in new.column(id: column.id).map { usesRows && $0.name != column.name } ?? true }
             }
         }
         if transaction.kind == .migration, host.process?.store?.migrations.support == .lacking { doubtful.append(.migration) }

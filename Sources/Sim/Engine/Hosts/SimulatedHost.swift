@@ -54,8 +54,11 @@ package final class SimulatedHost {
     @exclusivity(unchecked) package var pausedBy = 0
     /// The firings that keep the host down or paused.
     var holders: [Int] = []
-    /// The firings that slow the process down, and those that make its disk fail or stall.
-    var slowdowns: [Int] = []
+    /// A fault that never ends has paused it.
+    var isFrozen = false
+    /// True if it has a process that will read what arrives now.
+    var receives: Bool { isUp && !isFrozen }
+    /// The firings that make its disk fail or stall.
     var diskFaults: [Int] = []
     /// How long the process is busy with one event.
     package var eventCost: Duration = .zero

@@ -22,7 +22,7 @@ final class SubscriberPool {
         for client in clients { hosts[client.subscriber.node].clients.append(client) }
     }
 
-    func hasClients(at nodes: [Int]) -> Bool { clients.contains { nodes.contains($0.subscriber.node) } }
+    func hasClients(at node: Int) -> Bool { clients.contains { $0.subscriber.node == node } }
 
     /// The delay between a commit and the update of the subscriptions.
     private static let turnDelay: Duration = .milliseconds(5)

@@ -201,9 +201,9 @@ package struct Network {
 
     /// Passes a datagram through the sender's uplink and the receiver's downlink. Returns when it can go on to `sendDatagram`, or nil if a
     /// queue is full.
-    package mutating func queueDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant) -> Instant? {
+    package mutating func queueDatagram(_ bytes: Int, from: Int, to: Int, at now: Instant, isReceiverUp: Bool) -> Instant? {
         guard nodeLinks != nil else { return now }
-        markNodeBandwidth(from: from, to: to, datagrams: 1)
+        if isReceiverUp { markNodeBandwidth(from: from, to: to, datagrams: 1) }
         return nodeLinks?.queueDatagram(bytes, from: from, to: to, at: now)
     }
 

@@ -104,7 +104,7 @@ package final class SimulatedTransport {
         }
         if network.hasCuts, network.isCut(from: host.index, to: to) {
             referee.metrics.datagramsCut += 1
-            if hosts[to].isUp { network.noteCut(from: host.index, to: to) }
+            if hosts[to].receives { network.noteCut(from: host.index, to: to) }
             recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             return
         }
@@ -114,13 +114,15 @@ package final class SimulatedTransport {
         }
         var departure = departure(from: host, to: to)
         if isPaced, let ready = departure {
-            guard let passed = network.queueDatagram(bytes.count, from: host.index, to: to, at: clock.now) else {
+            guard let passed = network.queueDatagram(bytes.count, from: host.index, to: to, at: clock.now, isReceiverUp: hosts[to].receives)
+            else {
                 referee.metrics.datagramsQueueFull += 1
                 return recordSent(bytes, .datagram, from: host.index, to: to, arrival: nil)
             }
             departure = max(ready, passed)
         }
-        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].isUp) }) ?? .lost
+        switch departure.map({ network.sendDatagram(bytes.count, from: host.index, to: to, at: $0, isReceiverUp: hosts[to].receives) })
+            ?? .lost
         {
         case .delivered(let arrival):
             let at = arrival + host.transportTime()
@@ -255,7 +257,7 @@ package final class SimulatedTransport {
                 return .arrives(arrival + host.transportTime(), processID: peer.processID)
             }
         }
-        if peer.isUp { network.noteWait(between: host.index, and: to) }
+        if peer.receives { network.noteWait(between: host.index, and: to) }
         let machine = host.settings.machine
         let waitLimit = connections[index].isEstablished ? machine.idleTimeout : machine.connectTimeout
         let since = connections[index].blockedSince ?? now

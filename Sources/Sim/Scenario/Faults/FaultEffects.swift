@@ -1,3 +1,5 @@
+import PatinaProtocol
+
 /// Records which fault occurrences had an effect in a run, by their index in the `FaultPlan`. The report uses it to flag faults that did
 /// nothing.
 package struct FaultEffects: Sendable {
@@ -5,20 +7,23 @@ package struct FaultEffects: Sendable {
     private var datagrams: [UInt64?] = []
     /// The disks that each firing has replaced. A refused join counts, because a scenario may be about the refusal.
     private var replaced: [(firing: Int, node: Int)] = []
-    /// Changes to machines whose agents are down. They count once the agent starts, which it may never do.
-    private var pending: [(firing: Int, node: Int, isReplacement: Bool)] = []
+    /// Changes to machines whose agents are down or paused. They count once the agent runs, which it may never do.
+    private var pending: [(firing: Int, node: Int, end: Instant?, isReplacement: Bool)] = []
 
     package init() {}
 
-    package mutating func markAtStart(of node: Int, by firing: Int, isReplacement: Bool = false) {
-        pending.append((firing, node, isReplacement))
+    /// - Parameter end: when the change is undone, if it is.
+    package mutating func markAtStart(of node: Int, by firing: Int, before end: Instant? = nil, isReplacement: Bool = false) {
+        pending.append((firing, node, end, isReplacement))
     }
 
-    /// Call when a firing undoes its changes, so that an agent that starts later does not meet them.
-    package mutating func cancelPending(of firing: Int) { pending.removeAll { $0.firing == firing } }
+    /// Forgets changes that were overwritten before an agent met them.
+    package mutating func cancelPending(at node: Int, where isOverwritten: (_ firing: Int) -> Bool) {
+        pending.removeAll { $0.node == node && isOverwritten($0.firing) }
+    }
 
-    package mutating func nodeStarts(_ node: Int) {
-        for change in pending where change.node == node {
+    package mutating func agentRuns(at node: Int, from now: Instant) {
+        for change in pending where change.node == node && change.end.map({ now < $0 }) ?? true {
             mark(change.firing)
             if change.isReplacement { markReplaced(node: node, by: change.firing) }
         }

@@ -130,7 +130,7 @@ def check_missed(workspace: Workspace, faults: str, nodes: int = 4, workload: st
 topology.nodes = {nodes}
 node = {{ defaults = "agent", ca.lifetime = "1h" }}
 schema.sql = "CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER);"
-workload = [{{ kind = "sql", rate = "8/s", at = "node:0", sql = "INSERT INTO flags VALUES ({{id}}, 1)" }}, {workload}]
+workload = [{{ kind = "sql", rate = "8/s", at = "node:0", sql = "INSERT INTO flags (id, v) VALUES ({{id}}, 1)" }}, {workload}]
 fault = [{faults}]
 """ + CHECKS
     live_report = report_of(workspace, text, seconds=18, expect=2)
@@ -157,7 +157,8 @@ def test_faults_on_dead_node(workspace: Workspace) -> None:
 
 
 def test_overlapping_faults(workspace: Workspace) -> None:
-    """A change does not count if it is undone or overwritten before an agent runs. A crash that only prolongs an outage counts."""
+    """A change does not count if it is undone or overwritten before an agent runs. A crash counts if it prolongs an outage,
+    or kills a paused agent."""
     check_missed(workspace, nodes=5, faults="""
   { kind = "crash", select = "node:1", at = "2s", for = "2s" },
   { kind = "crash", select = "node:1", at = "3s", for = "3s" },
@@ -169,7 +170,10 @@ def test_overlapping_faults(workspace: Workspace) -> None:
   { id = "missed-loss", kind = "loss", select = "node:3", at = "3s", for = "2s", share = "50%" },
   { id = "missed-slow", kind = "slow-cpu", select = "node:3", at = "3s", for = "2s" },
   { id = "missed-reset", kind = "connection-reset", select = "node:3", at = "3s" },
-  { id = "missed-crash", kind = "permanent-crash", select = "node:3", at = "6s" },
+  { id = "missed-restart", kind = "restart", select = "node:3", at = "4s", for = "1s" },
+  { id = "missed-crash", kind = "permanent-crash", select = "node:3", at = "8s" },
+  { kind = "pause", select = "node:4", at = "2s", for = "3s" },
+  { kind = "crash", select = "node:4", at = "3s", for = "1s" },
 """)
 
 
@@ -181,11 +185,35 @@ def test_faults_without_target(workspace: Workspace) -> None:
   { kind = "drain", select = "node:1", at = "5s", for = "1s", services = ["api", "web"] },
   { kind = "register", select = "node:4", at = "2s" },
   { kind = "create-join-token", by = "node:0", at = "2s" },
+  { id = "missed-restore", kind = "restore-backup", select = "node:4", at = "3500ms", for = "4s", age = "1s" },
   { kind = "join", select = "node:4", at = "4s", for = "4s" },
   { id = "missed-replaced", kind = "backend-failure", select = "node:4", at = "9s", for = "1s" },
   { kind = "wipe", select = "node:3", at = "2s", for = "3s" },
   { id = "missed-clone", kind = "clone", select = "node:2", of = "node:3", at = "3s", for = "1s" },
 """)
+
+
+def test_schema_of_stopped_agents(workspace: Workspace) -> None:
+    """A paused agent gets its new schema files when it resumes. Files that are replaced before an agent reads them have no effect."""
+    files = 'kind = "schema-change", sql = ["CREATE TABLE flags (id INTEGER NOT NULL PRIMARY KEY, v INTEGER, w TEXT);"]'
+    check_missed(workspace, f"""
+  {{ kind = "pause", select = "node:1", at = "2s", for = "4s" }},
+  {{ kind = "crash", select = "node:2", at = "2s", for = "4s" }},
+  {{ id = "missed-files", {files}, select = "node:2", at = "3s" }},
+  {{ {files}, select = "*", at = "4s" }},
+""")
+
+
+def test_miss_beside_random_fault(workspace: Workspace) -> None:
+    """The run passes, and its table of faults shows the miss."""
+    report = report_of(workspace, WITH_CA + """
+fault = [
+  { kind = "permanent-crash", select = "node:2", at = "1s" },
+  { kind = "slow-cpu", select = "node:2", at = "2s", for = "1s" },
+  { kind = "pause", select = "node:0", at = "2s", for = "100ms..500ms" },
+]
+""" + CHECKS, seconds=12, expect=0)
+    check_equal(["nothing to change" in json.dumps(fault) for fault in report["faults"]], [False, True, False], "the reported misses")
 
 
 def test_disk_faults_and_restarts(workspace: Workspace) -> None:

@@ -175,13 +175,15 @@ actor AgentFleet {
 
     // MARK: Faults
 
-    /// Kills a process and waits until it has exited.
-    func kill(_ node: Int) async {
+    /// Kills a process and waits until it has exited. Returns false if there was none.
+    @discardableResult
+    func kill(_ node: Int) async -> Bool {
         heldDownBy[node] += 1
-        guard let child = children[node], !child.hasEnded else { return }
+        guard let child = children[node], !child.hasEnded else { return false }
         expected.insert(child.identifier)
         child.signal(SIGKILL)
         _ = await child.waitUntilEnded()
+        return true
     }
 
     /// Called when a fault that kept an agent down ends.

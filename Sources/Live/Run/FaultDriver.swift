@@ -19,8 +19,10 @@ struct FaultDriver: Sendable {
         /// When each firing's first step began, and when its last one was done.
         var began: [Int: Instant] = [:]
         var ended: [Int: Instant] = [:]
-        /// The nodes on which each `foreign-write`, `bit-flip` or `connection-reset` has succeeded.
+        /// The nodes on which each crash, `foreign-write`, `bit-flip` or `connection-reset` has succeeded.
         var changedNodes: [Int: [Int]] = [:]
+        /// The nodes that have not been asked to reload their new schema files yet, and whether they may then destroy data.
+        fileprivate var dueReloads: [Int: Bool] = [:]
     }
 
     /// Runs until the last fault, or until the task is cancelled.
@@ -55,13 +57,26 @@ struct FaultDriver: Sendable {
     /// Returns why the step had no effect, if that is known.
     private func perform(_ step: ProcessStep, _ result: inout Result) async throws -> String? {
         switch step.kind {
-        case .kill(let nodes): for node in nodes { await fleet.kill(node) }
-        case .revive(let nodes): for node in nodes { try await fleet.revive(node) }
+        case .kill(let nodes):
+            for node in nodes where await fleet.kill(node) {
+                if let firing = step.firing, plan.faults.occurrences[firing].action is CrashAction {
+                    result.changedNodes[firing, default: []].append(node)
+                }
+            }
+        case .revive(let nodes):
+            for node in nodes {
+                result.dueReloads[node] = nil
+                try await fleet.revive(node)
+            }
         case .leave(let nodes): for node in nodes { await fleet.leave(node) }
         case .pause(let nodes):
             let isPermanent = step.firing.flatMap { plan.faults.occurrences[$0].end } == nil
             for node in nodes { await fleet.pause(node, isPermanent: isPermanent) }
-        case .resume(let nodes): for node in nodes { try await fleet.resume(node) }
+        case .resume(let nodes):
+            for node in nodes {
+                try await fleet.resume(node)
+                await reloadIfDue(node, &result)
+            }
         case .wipe(let nodes):
             for node in nodes {
                 await fleet.kill(node)
@@ -132,16 +147,21 @@ struct FaultDriver: Sendable {
             for node in nodes {
                 try files.writeSchema(plan.files(of: schema), of: node)
                 try files.writeConfiguration(of: node, plan, addresses) { $0.allowsDestructiveSchema = allowDestructive }
-                // An agent that is down reads the files when it starts.
-                guard await fleet.responsive.contains(node) else { continue }
-                do throws(AdminClient.Failure) {
-                    _ = try await AdminClient(path: files.adminSocket(node)).send(.reload(allowDestructive: allowDestructive))
-                } catch {
-                    // An agent that was killed meanwhile reads the files when it restarts.
-                    if case .refused(let reason) = error { await fleet.note("node:\(node) rejected its new schema files: \(reason)") }
-                }
+                result.dueReloads[node] = allowDestructive
+                await reloadIfDue(node, &result)
             }
         }
         return nil
+    }
+
+    /// A paused agent is asked when it resumes. One that is down reads the files when it starts.
+    private func reloadIfDue(_ node: Int, _ result: inout Result) async {
+        guard await fleet.responsive.contains(node), let allowDestructive = result.dueReloads.removeValue(forKey: node) else { return }
+        do throws(AdminClient.Failure) {
+            _ = try await AdminClient(path: files.adminSocket(node)).send(.reload(allowDestructive: allowDestructive))
+        } catch {
+            // An agent that was killed meanwhile reads the files when it restarts.
+            if case .refused(let reason) = error { await fleet.note("node:\(node) rejected its new schema files: \(reason)") }
+        }
     }
 }

@@ -31,7 +31,7 @@ struct LiveFaultEffects {
             // A fault that stops a node for good counts even if the node is down at the time, because it would have restarted.
             let keepsDown = occurrence.end == nil && (replacesDisk(occurrence) || !(occurrence.action is DiskAction))
             let stopped = keepsDown ? heldNodes(occurrence).filter { dead.insert($0).inserted } : []
-            for node in stopped + nodesThatMet(firing, began: began) {
+            for node in stopped + nodesThatMet(firing, began: began).filter({ !dead.contains($0) }) {
                 effects.mark(firing)
                 if replacesDisk(occurrence) { effects.markReplaced(node: node, by: firing) }
             }
@@ -59,14 +59,19 @@ struct LiveFaultEffects {
             let nodes = if case .bitFlip = action.fault { changed } else { action.nodes }
             return nodes.filter { startedOnDisk($0, changedAt: began) }
         case is CrashAction, is PauseAction:
-            return heldNodes(occurrence).filter { ran($0, from: began, before: run.faults.ended[firing]) || prolongs(occurrence, at: $0) }
+            return heldNodes(occurrence).filter {
+                changed.contains($0) || ran($0, from: began, before: run.faults.ended[firing]) || prolongs(occurrence, at: $0)
+            }
         case is ForeignWriteAction: return changed.filter { ran($0, from: began, before: nextReplacement(at: $0, after: began)) }
         case is ResetAction: return changed
         case let action as SlowAction: return meanwhile(action.nodes)
         case let action as CertificateAction: return meanwhile(action.nodes)
         case let action as DriftAction: return meanwhile(action.nodes)
         case let action as ClockAction: return (action.isReverted ? meanwhile : later)(action.steps.map(\.node))
-        case let action as SchemaAction: return later(action.nodes)
+        case let action as SchemaAction:
+            return action.nodes.filter { node in
+                ran(node, from: began, before: nextBeginning(after: began) { ($0.action as? SchemaAction)?.nodes.contains(node) == true })
+            }
         case let action as LeaveAction: return action.nodes.filter { ran($0, from: began, before: began) }
         // Such as the backup before a restore, which only prepares another action.
         default: return []
@@ -96,8 +101,8 @@ struct LiveFaultEffects {
     }
 
     private func nextReplacement(at node: Int, after change: Instant) -> Instant? {
-        let replacements = run.faults.began.filter { replacesDisk(occurrences[$0.key]) && heldNodes(occurrences[$0.key]).contains(node) }
-        return replacements.values.filter { $0 > change }.min()
+        let joins = run.trust.joins.filter { $0.node == node }.map(\.time.upperBound).filter { $0 > change }
+        return (joins + [nextBeginning(after: change) { replacesDisk($0) && heldNodes($0).contains(node) }].compactMap(\.self)).min()
     }
 
     private func startedOnDisk(_ node: Int, changedAt change: Instant) -> Bool {
@@ -108,6 +113,10 @@ struct LiveFaultEffects {
     // MARK: Time
 
     private func time(_ planned: Instant) -> Instant { run.zero + (planned - .zero) }
+
+    private func nextBeginning(after instant: Instant, where matches: (FaultPlan.Occurrence) -> Bool) -> Instant? {
+        run.faults.began.filter { $0.value > instant && matches(occurrences[$0.key]) }.values.min()
+    }
 
     /// True if an agent ran on the node at some time in that period. Without an end, it lasts for the rest of the run.
     private func ran(_ node: Int, from start: Instant, before end: Instant?) -> Bool {

@@ -86,6 +86,8 @@ extension PartitionAction: SimulatedFault {
 extension CrashAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes {
+            // Killing a paused process counts too, because it would have resumed.
+            if simulation.hosts[node].receives { simulation.faultEffects.mark(firing) }
             simulation.hold(simulation.hosts[node], by: firing)
             simulation.hosts[node].heldDownBy += 1
             simulation.crash(simulation.hosts[node])
@@ -105,7 +107,7 @@ extension LeaveAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
         for node in nodes { SimulatedWriter(simulation, simulation.hosts[node]).evict() }
         for node in nodes where simulation.hosts[node].isUp {
-            simulation.faultEffects.mark(firing)
+            if simulation.hosts[node].receives { simulation.faultEffects.mark(firing) }
             if isFinal { simulation.hosts[node].process?.isStopping = true }
             simulation.hosts[node].services?.stop()
             simulation.agents?.history.leaves(simulation.hosts[node])
@@ -180,7 +182,11 @@ extension CertificateAction: SimulatedFault {
 
 extension SchemaAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        for node in nodes { simulation.changeSchema(of: simulation.hosts[node], to: change) }
+        let occurrences = simulation.faults.occurrences
+        for node in nodes {
+            simulation.faultEffects.cancelPending(at: node) { occurrences[$0].action is SchemaAction }
+            simulation.changeSchema(of: simulation.hosts[node], to: change)
+        }
         simulation.markEffect(of: firing, on: nodes)
     }
 }

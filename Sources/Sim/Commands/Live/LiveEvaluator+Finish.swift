@@ -65,7 +65,7 @@ extension LiveEvaluator {
             scenario: scenario.name, scenarioHash: scenario.hash, seed: evidence.seed, traceHash: "", simulatedTime: scenario.duration,
             wallTime: scenario.duration, events: processes.reduce(0) { $0 + $1.steps }, messagesDelivered: metrics.deliveredMessages,
             bytesDelivered: metrics.deliveredBytes, checks: results, metrics: numbers)
-        (report.faults, report.writes) = (referee.faultOutcomes, referee.workloads.writes)
+        (report.faults, report.writes) = (faultOutcomes, referee.workloads.writes)
         report.durability = scenario.durability
         NodeNames(writer: node(of:), listener: { self.nodeOf[$0] }).rename(in: &report)
         var document = MetricsDocument(report: report, scenario: scenario, metrics: metrics, recorder: recorder, engine: .live)
@@ -116,9 +116,16 @@ extension LiveEvaluator {
             if let reason = evidence.commands.failures[firing] { referee.refusals[occurrence.fault] = reason }
         }
         referee.marks = evidence.effects
-        // The datagrams that an expired certificate stops are not counted, and the report would show them as zero.
-        defer { referee.marks = nil }
         return referee.faultChecks
+    }
+
+    private var faultOutcomes: [SimulationReport.FaultOutcome] {
+        var outcomes = referee.faultOutcomes
+        // Agents reject an expired certificate themselves, so the relay has counted no datagrams.
+        for occurrence in evidence.faults.occurrences where occurrence.action is CertificateAction {
+            outcomes[occurrence.fault].datagrams = nil
+        }
+        return outcomes
     }
 
     private func countNetwork() {

@@ -13,7 +13,8 @@ final class SerialChecker {
         let writer: Int
         /// No fault had affected any host for a while.
         let isCalm: Bool
-        /// The IDs of the tables that it has dropped or renamed, or in which it has dropped or renamed a column.
+        /// The IDs of the tables that it has dropped or renamed, from which it has dropped a column, or whose rows it has used
+        /// and in which it has renamed a column.
         let restructured: Set<String>
 
         var mark: Int? { if case .write(let mark) = commit.transaction.kind { mark } else { nil } }

@@ -170,7 +170,7 @@ def test_overlapping_faults(workspace: Workspace) -> None:
   { id = "missed-loss", kind = "loss", select = "node:3", at = "3s", for = "2s", share = "50%" },
   { id = "missed-slow", kind = "slow-cpu", select = "node:3", at = "3s", for = "2s" },
   { id = "missed-reset", kind = "connection-reset", select = "node:3", at = "3s" },
-  { id = "missed-restart", kind = "restart", select = "node:3", at = "4s", for = "1s" },
+  { id = "missed-restart", kind = "restart", select = "node:3", at = "4s" },
   { id = "missed-crash", kind = "permanent-crash", select = "node:3", at = "8s" },
   { kind = "pause", select = "node:4", at = "2s", for = "3s" },
   { kind = "crash", select = "node:4", at = "3s", for = "1s" },
@@ -291,7 +291,7 @@ fault = [
   { kind = "remove", select = "node:2", by = "node:0", at = "40s" },
   { kind = "create-join-token", by = "node:0", at = "41s" },
   { kind = "partition", sides = [["node:2"], ["rest"]], at = "45s", for = "6s" },
-  { kind = "join", select = "node:2", at = "46s", for = "4s" },
+  { id = "cut-off", kind = "join", select = "node:2", at = "46s", for = "4s" },
   { kind = "join", select = "node:2", name = "reused", at = "52s", for = "10s" },
 ]
 [[check]]
@@ -300,7 +300,7 @@ at = "node:2"
 query = "SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM items)"
 """ + counts(rotations=1, joins=1, refused_joins=0) + CHECKS, seconds=70)
     check_failures(report, "as-member had no effect")
-    check_equal(failures(report)[0].count("had no effect"), 1, f"the faults without an effect in {failures(report)}")
+    check_equal(re.findall(r"([\w-]+) had no effect", failures(report)[0]), ["as-member", "cut-off"], "the faults without an effect")
 
 
 @nightly

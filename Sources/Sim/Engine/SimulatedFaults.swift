@@ -133,7 +133,7 @@ extension PauseAction: SimulatedFault {
         for node in nodes {
             simulation.hold(simulation.hosts[node], by: firing)
             simulation.pause(simulation.hosts[node])
-            if simulation.faults.occurrences[firing].end == nil { simulation.hosts[node].isFrozen = true }
+            if simulation.neverEnds(firing) { simulation.hosts[node].isFrozen = true }
         }
     }
 
@@ -182,9 +182,8 @@ extension CertificateAction: SimulatedFault {
 
 extension SchemaAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        let occurrences = simulation.faults.occurrences
         for node in nodes {
-            simulation.faultEffects.cancelPending(at: node) { occurrences[$0].action is SchemaAction }
+            simulation.faultEffects.cancelPending(at: node) { simulation.planned($0)?.action is SchemaAction }
             simulation.changeSchema(of: simulation.hosts[node], to: change)
         }
         simulation.markEffect(of: firing, on: nodes)

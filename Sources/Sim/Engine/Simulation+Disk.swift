@@ -97,10 +97,10 @@ extension Simulation {
     /// A new disk counts once an agent starts on it, unless the fault is meant to keep the node down.
     func markReplacedDisk(of host: SimulatedHost, by firing: Int) {
         faultEffects.cancelPending(at: host.index) { other in
-            let action = faults.occurrences[other].action
+            let action = planned(other)?.action
             return other != firing && (action is DiskAction || action is ForeignWriteAction || action is JoinAction)
         }
-        guard faults.occurrences[firing].end != nil else { return faultEffects.markReplaced(node: host.index, by: firing) }
+        guard !neverEnds(firing) else { return faultEffects.markReplaced(node: host.index, by: firing) }
         faultEffects.markAtStart(of: host.index, by: firing, isReplacement: true)
     }
 

@@ -12,7 +12,7 @@ extension Simulation {
     /// - Parameter isUndone: the change lasts only until the fault ends.
     func markEffect(of firing: Int, on host: SimulatedHost, isUndone: Bool = false) {
         guard !host.isUp || host.pausedBy > 0 else { return faultEffects.mark(firing) }
-        faultEffects.markAtStart(of: host.index, by: firing, before: isUndone ? faults.occurrences[firing].end : nil)
+        faultEffects.markAtStart(of: host.index, by: firing, before: isUndone ? planned(firing)?.end : nil)
     }
 
     func markEffect(of firing: Int, on nodes: [Int], isUndone: Bool = false) {
@@ -174,6 +174,11 @@ extension Simulation {
 
     // MARK: Faults
 
+    /// Nil for a fault that a test injects through `World`.
+    func planned(_ firing: Int) -> FaultPlan.Occurrence? { firing < faults.occurrences.count ? faults.occurrences[firing] : nil }
+
+    func neverEnds(_ firing: Int) -> Bool { planned(firing).map { $0.end == nil } ?? false }
+
     /// Records that a firing keeps a host from running. It counts as effective if a process is running or would have started meanwhile.
     func hold(_ host: SimulatedHost, by firing: Int) {
         if host.isUp, host.pausedBy == 0 { faultEffects.mark(firing) }
@@ -188,7 +193,7 @@ extension Simulation {
 
     /// Credits the faults that keep a process from running. Once one of them does so for good, the others add nothing.
     private func markHolders(of host: SimulatedHost) {
-        let permanent = host.holders.first { faults.occurrences[$0].end == nil }
+        let permanent = host.holders.first(where: neverEnds)
         for firing in permanent.map({ [$0] }) ?? host.holders { faultEffects.mark(firing) }
     }
 

@@ -265,6 +265,7 @@ def test_hosts_that_are_rolled_back_together(workspace: Workspace) -> None:
     """They do not vouch for each other's ranges while the host that has their lost writes is down."""
     first, second = shop(workspace)
     third = Server(workspace, "third", first, shared=True).start()
+    wait_until(lambda: execute(third.port, "SELECT to_regclass('orders')") == [["orders"]], 20, "the table reaches the third host")
     await_orders([third], 1)
     workspace.wait_for_members([first, second, third])
     order(second, "early", 1)

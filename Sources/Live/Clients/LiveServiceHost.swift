@@ -23,13 +23,13 @@ actor LiveServiceHost {
     private let node: Int
     private let addresses: LoopbackPlan
     private let agent: ConsulRequests
-    private let fleet: AgentFleet
+    private let isAgentResponsive: @Sendable () async -> Bool
     private var instances: [String: Instance] = [:]
     /// The firings that have made a backend fail while a running agent had a check for it.
     private(set) var effectiveFailures: Set<Int> = []
 
-    init(node: Int, addresses: LoopbackPlan, fleet: AgentFleet) {
-        (self.node, self.addresses, self.fleet) = (node, addresses, fleet)
+    init(node: Int, addresses: LoopbackPlan, isAgentResponsive: @escaping @Sendable () async -> Bool) {
+        (self.node, self.addresses, self.isAgentResponsive) = (node, addresses, isAgentResponsive)
         agent = ConsulRequests(address: addresses.consul(node))
     }
 
@@ -73,7 +73,7 @@ actor LiveServiceHost {
     private func noteFailures() async {
         for (name, instance) in instances {
             let firings = instance.failures.compactMap(\.firing)
-            guard !effectiveFailures.isSuperset(of: firings), await fleet.responsive.contains(node) else { continue }
+            guard !effectiveFailures.isSuperset(of: firings), await isAgentResponsive() else { continue }
             if (try? await agent.hasCheck(for: name)) == true { effectiveFailures.formUnion(firings) }
         }
     }

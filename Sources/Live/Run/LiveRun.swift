@@ -86,7 +86,9 @@ struct LiveRun: Sendable {
         let before = ProcessorTime.now
         progress("all agents are ready; running the scenario for \(plan.scenario.duration.components.seconds) s")
         let end = zero + plan.scenario.duration
-        let services = (0..<plan.nodes).map { LiveServiceHost(node: $0, addresses: relay.plan, fleet: fleet) }
+        let services = (0..<plan.nodes).map { node in
+            LiveServiceHost(node: node, addresses: relay.plan) { await fleet.responsive.contains(node) }
+        }
         // The instances must stay healthy until the last rule has run and the tables have been read.
         let applications = plan.scenario.runsServices ? services.map { host in Task { try await host.run() } } : []
         defer { for application in applications { application.cancel() } }

@@ -196,6 +196,28 @@ enum FaultSamples {
         for node in 0..<nodes { #expect(views[node].contains(node)) }
     }
 
+    @Test("faults: a paused process leaves when it resumes, unless it is killed first", arguments: [("1s", true), ("4s", false)])
+    func leaveWhilePaused(pause: String, leaves: Bool) throws {
+        let faults = """
+            kind = "pause"
+            select = "node:1"
+            at = "3s"
+            for = "\(pause)"
+            [[fault]]
+            kind = "shutdown"
+            select = "node:1"
+            at = "3100ms"
+            timeout = "3s"
+            """
+        let simulation = Simulation(scenario: try FaultSamples.scenario(faults), seed: 1)
+        func hasLeft(by time: Duration) throws -> Bool {
+            simulation.advance(to: .zero + time)
+            return try #require(simulation.hosts[0].process?.node.member(simulation.hosts[1].identity)).state == .left
+        }
+        #expect(try !hasLeft(by: .milliseconds(3_950)))
+        #expect(try hasLeft(by: .seconds(8)) == leaves)
+    }
+
     @Test("faults: bursts lose packets in runs, and as many as the chain says")
     func bursts() {
         var model = LinkModel()

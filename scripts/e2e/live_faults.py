@@ -167,6 +167,7 @@ def test_overlapping_faults(workspace: Workspace) -> None:
   { id = "missed-restore", kind = "restore-backup", select = "node:2", at = "3s", for = "2s", age = "1s" },
   { kind = "wipe", select = "node:2", at = "4s", for = "2s" },
   { kind = "pause", select = "node:3", at = "2s", for = "forever" },
+  { id = "missed-loss", kind = "loss", select = "node:3", at = "3s", for = "2s", share = "50%" },
   { id = "missed-slow", kind = "slow-cpu", select = "node:3", at = "3s", for = "2s" },
   { id = "missed-reset", kind = "connection-reset", select = "node:3", at = "3s" },
   { id = "missed-restart", kind = "restart", select = "node:3", at = "4s" },

@@ -17,7 +17,7 @@ extension SecondClusterAction: SimulatedFault {
         }
         for host in nodes.map({ simulation.hosts[$0] }) {
             host.secondCluster = nil
-            if host.isUp { simulation.deliver(.bootstrapResolved(host.bootstrap), to: host) }
+            simulation.whenRunning(host) { $0.deliver(.bootstrapResolved($1.bootstrap), to: $1) }
         }
         simulation.referee.catchUpBegins(in: simulation)
     }

@@ -105,17 +105,21 @@ extension CrashAction: SimulatedFault {
 
 extension LeaveAction: SimulatedFault {
     package func begin(in simulation: Simulation, firing: Int) {
-        for node in nodes { SimulatedWriter(simulation, simulation.hosts[node]).evict() }
-        for node in nodes where simulation.hosts[node].isUp {
+        for node in nodes {
             if simulation.hosts[node].receives { simulation.faultEffects.mark(firing) }
-            if isFinal { simulation.hosts[node].process?.isStopping = true }
-            simulation.hosts[node].services?.stop()
-            simulation.agents?.history.leaves(simulation.hosts[node])
-            let hasUnlistedHosts = simulation.hosts[node].process?.core.hasUnlistedHosts ?? false
-            simulation.deliver(
-                input: .command(.handOver(timeout: handover, hasUnlistedHosts: hasUnlistedHosts)), to: simulation.hosts[node])
-            simulation.agents?.handovers.began(at: simulation.hosts[node])
+            simulation.whenRunning(simulation.hosts[node], leave)
         }
+    }
+
+    private func leave(in simulation: Simulation, at host: SimulatedHost) {
+        SimulatedWriter(simulation, host).evict()
+        // Ending a transaction can end the process, if its disk fails.
+        guard let process = host.process else { return }
+        if isFinal { process.isStopping = true }
+        host.services?.stop()
+        simulation.agents?.history.leaves(host)
+        simulation.deliver(input: .command(.handOver(timeout: handover, hasUnlistedHosts: process.core.hasUnlistedHosts)), to: host)
+        simulation.agents?.handovers.began(at: host)
     }
 }
 

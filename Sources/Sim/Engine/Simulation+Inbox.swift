@@ -13,10 +13,21 @@ extension Simulation {
         if host.pausedBy == 0 { referee.recorder?.changed(host.index, to: host.isUp ? .up : .down, at: clock.now) }
         host.lastStalled = clock.now
         if host.isUp, host.pausedBy == 0 { faultEffects.agentRuns(at: host.index, from: clock.now) }
+        while host.pausedBy == 0, let work = host.process?.afterPause.first {
+            host.process?.afterPause.removeFirst()
+            work()
+        }
         // Start a process whose start was due during the pause.
         start(host)
         schedule(host)
         clearStall(host)
+    }
+
+    /// Runs what a fault asks of a host's process. A paused process does it when it resumes, unless it is killed first.
+    func whenRunning(_ host: SimulatedHost, _ work: @escaping (Simulation, SimulatedHost) -> Void) {
+        guard let process = host.process else { return }
+        guard host.pausedBy > 0 else { return work(self, host) }
+        process.afterPause.append { [unowned self, unowned host] in work(self, host) }
     }
 
     package func slowDown(_ host: SimulatedHost, by cost: Duration) {

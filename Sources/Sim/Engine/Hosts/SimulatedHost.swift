@@ -239,6 +239,8 @@ package final class Process {
     var log = LogGrowth(enough: 200)
     /// The process is shutting down and accepts no transactions.
     var isStopping = false
+    /// What faults have asked of it while it was paused. The fault plan bounds their number.
+    var afterPause: [() -> Void] = []
     var records: ClusterRecordCursor
     let leases = ProcessLeases()
 

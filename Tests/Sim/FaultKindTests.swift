@@ -218,6 +218,19 @@ enum FaultSamples {
         #expect(try hasLeft(by: .seconds(8)) == leaves)
     }
 
+    @Test("faults: a paused process applies new schema files when it resumes")
+    func schemaWhilePaused() throws {
+        let change = FaultSamples.lines(try #require(FaultKind.named("schema-change")))
+        let faults = change + "\nat = \"4s\"\n[[fault]]\nkind = \"pause\"\nselect = \"node:1\"\nat = \"3s\"\nfor = \"2s\""
+        let simulation = Simulation(scenario: try FaultSamples.scenario(faults), seed: 1)
+        func isChanged(by time: Duration) -> [Bool] {
+            simulation.advance(to: .zero + time)
+            return [1, 2].map { simulation.hosts[$0].process?.store?.tableAndColumnNames.contains("extra") == true }
+        }
+        #expect(isChanged(by: .milliseconds(4_900)) == [false, true])
+        #expect(isChanged(by: .milliseconds(5_100)) == [true, true])
+    }
+
     @Test("faults: bursts lose packets in runs, and as many as the chain says")
     func bursts() {
         var model = LinkModel()

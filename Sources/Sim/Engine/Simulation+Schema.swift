@@ -8,10 +8,14 @@ extension Simulation {
     private static let resumptionPollInterval = Duration.milliseconds(500)
 
     func changeSchema(of host: SimulatedHost, to change: SchemaChange) {
-        SimulatedWriter(self, host).evict()
         host.schemaChange = change
         host.lacksSpaceForSchema = false
-        guard let store = host.process?.store else { return }
+        whenRunning(host) { $0.reloadSchema(at: $1) }
+    }
+
+    private func reloadSchema(at host: SimulatedHost) {
+        SimulatedWriter(self, host).evict()
+        guard let store = host.process?.store, let change = host.schemaChange else { return }
         defer { if mutant == .backfillSent { backfill(host) } }
         do throws(StoreError) {
             _ = try store.applySchema(change.files, allowDestructive: change.allowDestructive)

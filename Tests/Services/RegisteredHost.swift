@@ -67,6 +67,13 @@ struct RegisteredHost {
             }
         }
 
+        /// The protocol's view of the members that were shown.
+        var members: [Member] {
+            lock.withLock { _ in
+                hosts.values.map { Member(record: $0.record, incarnation: 0, state: $0.state, attributes: .init(host: $0.name)) }
+            }
+        }
+
         func rows(_ statement: Statement) throws(StoreError) -> [[Value]] {
             try lock.withLock { (_) throws(StoreError) in
                 let cursor = try reader.prepare(statement)
@@ -105,6 +112,7 @@ struct RegisteredHost {
         self.tables = tables
         var backend = ScriptedBackend()
         backend.knownMembers = members
+        backend.onHosts = { tables.members }
         backend.onTransact = { (statements, _) async throws(StoreError) in
             await tables.before?(statements)
             return try tables.transact(statements)

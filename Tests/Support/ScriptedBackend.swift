@@ -12,6 +12,8 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
     public var gossipAddress = Address(ipv4: 0x7F00_0001, port: 4_001)
     public var reportedStatus: TelemetrySnapshot?
     public var knownMembers: [Member] = []
+    /// Further hosts of a snapshot, which may change during a test.
+    public var onHosts: @Sendable () -> [Member] = { [] }
     public var cluster: UInt16 = 0
     public let record = Record()
     package let availability = AvailabilityBoard()
@@ -123,7 +125,7 @@ public struct ScriptedBackend: NodeAccess, SQLAccess {
         guard var snapshot = reportedStatus else { return nil }
         if sections.contains(.members) { snapshot.members = knownMembers }
         if sections.contains(.hosts) {
-            snapshot.hosts = knownMembers.map { member in
+            snapshot.hosts = (knownMembers + onHosts()).map { member in
                 var host = HostReport(MemberReport(member))
                 host.isSelf = member.record.actor == actor
                 return host

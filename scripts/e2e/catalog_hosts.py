@@ -107,6 +107,22 @@ def test_forget(workspace: Workspace) -> None:
     wait_for_health(one, [("web", "passing")])
 
 
+def test_external_host_right_after_force_leave(workspace: Workspace) -> None:
+    """`__patina_members` lists a forgotten host for a moment longer. A registration in that moment takes over its name too."""
+    one = Finder(workspace, "one")
+    two = Finder(workspace, "two", [one])
+    start(one, two)
+    workspace.wait_for_members([one, two])
+    two.cli("service", "register", "web", "--port", 80)
+    wait_for_rows(one, "SELECT node FROM consul_details WHERE kind = 'agent'", [["two"]])
+    two.terminate()
+    wait_for_rows(one, "SELECT state FROM __patina_members WHERE host = 'two'", [["left"]])
+    external = json.dumps({"Node": "two", "Address": "10.0.0.2", "Service": {"Service": "database"}}).encode()
+    for path, body in (("agent/force-leave/two", None), ("catalog/register", external)):
+        check_equal(call(one.find(), "PUT", path, body, root="/v1/").status, 200, f"the status of {path}")
+    wait_for_health(one, [("database", "passing")])
+
+
 def add_template(agent: Agent, name: str, text: str) -> pathlib.Path:
     source, destination = agent.directory / f"{name}.rhai", agent.directory / name
     source.write_text(text)

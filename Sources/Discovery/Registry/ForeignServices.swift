@@ -72,10 +72,13 @@ extension ServiceRegistry {
     }
 
     /// The changes to one external host are serialized like those to one local service.
-    private static func lock(of node: String) -> String { "\u{0}\(node)" }
+    static func lock(of node: String) -> String { "\u{0}\(node)" }
 
+    /// The table is cheap to ask, but lists a removed or forgotten member a little longer than the protocol and the catalog do.
     func isMember(_ node: String) async throws(RegistryError) -> Bool {
-        try await !select("SELECT 1 FROM __patina_members WHERE host = ? LIMIT 1", [.text(node)]).isEmpty
+        let actors = try await select("SELECT actor FROM __patina_members WHERE host = ?", [.text(node)]).compactMap(\.first)
+        guard !actors.isEmpty else { return false }
+        return await backend.hosts()?.contains { actors.contains(.blob($0.member.member.record.actor.bytes)) } ?? true
     }
 
     /// Returns nil if the host stays as it is. As in Consul, `SkipNodeUpdate` applies only to a host that exists.

@@ -80,6 +80,9 @@ extension ServiceRegistry {
         }
         guard !names.isEmpty, let hosts = await backend.hosts() else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
+            // Otherwise, `catalog/register` could write between the test and the deletion.
+            await enter(Self.lock(of: name))
+            defer { leave(Self.lock(of: name)) }
             let writes = Self.leftovers(where: condition(name)).map { "SELECT updated_at \($0)" }
             let query = "SELECT max(updated_at) FROM (\(writes.joined(separator: " UNION ALL ")))"
             let latest = try await select(query, [.text(name)]).first?[0] ?? .null

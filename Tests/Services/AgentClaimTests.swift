@@ -119,6 +119,21 @@ import Testing
         }
     }
 
+    @Test("claims: the cleanup keeps an external host that is registered without a service after a removal")
+    func hostAfterRemoval() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
+            await host.registry.claim(["old"])
+            try run(host, "INSERT INTO consul_services (node, id, name, source) VALUES ('old', 'a', 'web', 'patina')")
+            let removal = HostRemoval(actor: peer, name: "old", scope: .permanent, author: .unmet, time: 10)
+            _ = try await host.backend.changeClusterRecords([.put(removal.record)])
+            try await registerExternal(host, "old")
+            await host.registry.removeForgottenHosts()
+            #expect(try names(host, "SELECT node FROM consul_nodes") == ["old"] && healthy(host) == [])
+        }
+    }
+
     @Test("claims: a service that stays keeps its checks and those of its host", arguments: ["sql", ""], [false, true])
     func keptChecks(serviceID: String, isConverted: Bool) async throws {
         try await withDefinitions { path in

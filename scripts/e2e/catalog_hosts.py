@@ -118,9 +118,11 @@ def test_external_host_right_after_force_leave(workspace: Workspace) -> None:
     two.terminate()
     wait_for_rows(one, "SELECT state FROM __patina_members WHERE host = 'two'", [["left"]])
     external = json.dumps({"Node": "two", "Address": "10.0.0.2", "Service": {"Service": "database"}}).encode()
-    for path, body in (("agent/force-leave/two", None), ("catalog/register", external)):
+    # Each force-leave claims the names of all members.
+    for path, body in (("agent/force-leave/two", None), ("catalog/register", external), ("agent/force-leave/two", None)):
         check_equal(call(one.find(), "PUT", path, body, root="/v1/").status, 200, f"the status of {path}")
     wait_for_health(one, [("database", "passing")])
+    check_equal(one.client().query("SELECT node FROM consul_details WHERE kind = 'agent'"), [], "the claimed names")
 
 
 def add_template(agent: Agent, name: str, text: str) -> pathlib.Path:

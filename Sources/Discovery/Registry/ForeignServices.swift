@@ -74,11 +74,18 @@ extension ServiceRegistry {
     /// The changes to one external host are serialized like those to one local service.
     static func lock(of node: String) -> String { "\u{0}\(node)" }
 
-    /// The table is cheap to ask, but lists a removed or forgotten member a little longer than the protocol and the catalog do.
     func isMember(_ node: String) async throws(RegistryError) -> Bool {
-        let actors = try await select("SELECT actor FROM __patina_members WHERE host = ?", [.text(node)]).compactMap(\.first)
-        guard !actors.isEmpty else { return false }
-        return await backend.hosts()?.contains { actors.contains(.blob($0.member.member.record.actor.bytes)) } ?? true
+        try await !memberNames(where: "host = ?", [.text(node)]).isEmpty
+    }
+
+    /// The names of the members that meet a condition. The table is cheap to ask, but lists a removed or forgotten member a little longer
+    /// than the protocol and the catalog do, so the protocol has to confirm them.
+    func memberNames(where condition: String, _ values: [Value] = []) async throws(RegistryError) -> [String] {
+        let listed = try await select("SELECT host, actor FROM __patina_members WHERE \(condition)", values)
+        // A node that is stopping reports no hosts, not even itself.
+        guard !listed.isEmpty, let hosts = await backend.hosts(), !hosts.isEmpty else { return listed.map { $0[0].name } }
+        let actors = Set(hosts.map { Value.blob($0.member.member.record.actor.bytes) })
+        return listed.filter { actors.contains($0[1]) }.map { $0[0].name }
     }
 
     /// Returns nil if the host stays as it is. As in Consul, `SkipNodeUpdate` applies only to a host that exists.

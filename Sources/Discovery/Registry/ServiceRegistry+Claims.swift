@@ -7,9 +7,10 @@ extension ServiceRegistry {
     /// Claims this host's name if it has services, and those of all members with a row in `consul_nodes`. Such a member may run an
     /// earlier release, or only sync from Consul.
     func claimAgentNames() async {
-        let members = "SELECT node FROM consul_nodes WHERE node IN (SELECT host FROM __patina_members)"
-        let names = ((try? await select(members, [])) ?? []).compactMap(\.first?.name)
-        await claim(names + (services.isEmpty ? [] : [rows.host]))
+        // The claims are read first, so that one which a registration deletes meanwhile is not written again.
+        let claimed = (try? await claimedNames()) ?? []
+        let names = (try? await memberNames(where: "host IN (SELECT node FROM consul_nodes)")) ?? []
+        await claim(names.filter { !claimed.contains($0) } + (services.isEmpty ? [] : [rows.host]))
     }
 
     /// A failure is not the caller's, because each round tries again.
@@ -38,8 +39,8 @@ extension ServiceRegistry {
         try await !select(AgentClaim.query + " AND node = ?", [.text(name)]).isEmpty
     }
 
-    /// Call before `catalog/register` writes under a name. A member's name is claimed. With a service or check, that of a former member
-    /// becomes an external host, without the services that its agent left behind.
+    /// Call before `catalog/register` writes under a name. A member's name is claimed. A former member becomes an external host,
+    /// without the services that its agent left behind. If it may return, that takes a request with a service or check.
     func settleClaim(of name: String, before changes: [ServiceRowChange]) async throws(RegistryError) {
         guard try await isClaimed(name) else {
             guard changes.contains(where: { $0.table == .nodes }) else { return }
@@ -47,7 +48,8 @@ extension ServiceRegistry {
             if name === rows.host { try await writeClaims([name]) } else if try await isMember(name) { await claim([name]) }
             return
         }
-        guard changes.contains(where: { $0.table != .nodes }), name != rows.host, try await !isMember(name) else { return }
+        guard name != rows.host, try await !isMember(name) else { return }
+        if changes.allSatisfy({ $0.table == .nodes }), try await !isRemovedForGood(name) { return }
         // The protocol's view is asked too, because `__patina_members` withholds the name of a successor at first.
         let members = await backend.hosts()?.map(\.member.member)
         if members?.contains(where: { $0.attributes.host == name }) == true { return }
@@ -60,6 +62,14 @@ extension ServiceRegistry {
         }
         try await write(deletions(ofFormerMember: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
         try await removeOrphanedDetails(on: name)
+    }
+
+    private func isRemovedForGood(_ name: String) async throws(RegistryError) -> Bool {
+        let removals: [HostRemoval]
+        do throws(StoreError) { removals = try await backend.removals().filter { $0.name === name } } catch {
+            throw RegistryError("\(error)", .failed)
+        }
+        return !removals.isEmpty && Set(removals.map(\.actor)) == Set(removals.filter(\.isPermanent).map(\.actor))
     }
 
     /// The `FROM` and `WHERE` clauses for the services and for the checks of the host `?1` that meet a condition. They omit the checks that

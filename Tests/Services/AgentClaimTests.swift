@@ -127,10 +127,30 @@ import Testing
             await host.registry.claim(["old"])
             try run(host, "INSERT INTO consul_services (node, id, name, source) VALUES ('old', 'a', 'web', 'patina')")
             let removal = HostRemoval(actor: peer, name: "old", scope: .permanent, author: .unmet, time: 10)
-            _ = try await host.backend.changeClusterRecords([.put(removal.record)])
+            let earlier = HostRemoval(actor: ActorID(high: 1, low: 2), name: "old", scope: .forgotten(throughGeneration: 1), author: .unmet)
+            _ = try await host.backend.changeClusterRecords([.put(earlier.record), .put(removal.record)])
             try await registerExternal(host, "old")
             await host.registry.removeForgottenHosts()
             #expect(try names(host, "SELECT node FROM consul_nodes") == ["old"] && healthy(host) == [])
+        }
+    }
+
+    @Test("claims: the cleanup keeps a registration that arrives from a peer just before its transaction", arguments: [false, true])
+    func registrationDuringCleanup(hasService: Bool) async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try host.tables.show(ScriptedBackend().actor, host: "h", address: "10.0.0.1:1")
+            await host.registry.claim(["old"])
+            try run(host, "INSERT INTO consul_nodes (node, address) VALUES ('old', '10.0.0.2')")
+            let removal = HostRemoval(actor: peer, name: "old", scope: .permanent, author: .unmet, time: 10)
+            _ = try await host.backend.changeClusterRecords([.put(removal.record)])
+            let service = "INSERT INTO consul_services (node, id, name, source, updated_at) VALUES ('old', 'b', 'web', 'patina', 20)"
+            host.tables.before = { [unowned tables = host.tables] _ in
+                _ = try? tables.transact([AgentClaim.deletion("old")] + (hasService ? [Statement(service)] : []))
+            }
+            await host.registry.removeForgottenHosts()
+            #expect(try names(host, AgentClaim.query) == [] && names(host, "SELECT node FROM consul_nodes") == ["old"])
+            #expect(try healthy(host) == (hasService ? ["old/b"] : []))
         }
     }
 

@@ -49,7 +49,7 @@ extension ServiceRegistry {
             return
         }
         guard name != rows.host, try await !isMember(name) else { return }
-        if changes.allSatisfy({ $0.table == .nodes }), try await !isRemovedForGood(name) { return }
+        if changes.allSatisfy({ $0.table == .nodes }), try await !isDueForCleanup(claimed: name) { return }
         // The protocol's view is asked too, because `__patina_members` withholds the name of a successor at first.
         let members = await backend.hosts()?.map(\.member.member)
         if members?.contains(where: { $0.attributes.host == name }) == true { return }
@@ -62,14 +62,6 @@ extension ServiceRegistry {
         }
         try await write(deletions(ofFormerMember: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
         try await removeOrphanedDetails(on: name)
-    }
-
-    private func isRemovedForGood(_ name: String) async throws(RegistryError) -> Bool {
-        let removals: [HostRemoval]
-        do throws(StoreError) { removals = try await backend.removals().filter { $0.name === name } } catch {
-            throw RegistryError("\(error)", .failed)
-        }
-        return !removals.isEmpty && Set(removals.map(\.actor)) == Set(removals.filter(\.isPermanent).map(\.actor))
     }
 
     /// The `FROM` and `WHERE` clauses for the services and for the checks of the host `?1` that meet a condition. They omit the checks that
@@ -85,26 +77,28 @@ extension ServiceRegistry {
         ]
     }
 
-    private func deletions(ofFormerMember name: String, _ condition: String) -> [Statement] {
-        Self.leftovers(where: condition).map { Statement("DELETE \($0)", .positional([.text(name)])) }
+    private func deletions(ofFormerMember name: String, _ condition: String, if precondition: String = "true") -> [Statement] {
+        Self.leftovers(where: condition).map { Statement("DELETE \($0) AND \(precondition)", .positional([.text(name)])) }
     }
 
     /// Deletes the services and checks of a former member that meet a condition, and then its row and its claim unless others need them.
-    func deleteRows(ofFormerMember name: String, where condition: String) async throws(RegistryError) {
+    ///
+    /// - Parameter precondition: SQL about the host `?1`. The transaction evaluates it, because a registration may arrive at any moment.
+    func deleteRows(ofFormerMember name: String, where condition: String, if precondition: String = "true") async throws(RegistryError) {
         func lacks(_ table: String, _ condition: String = "true") -> String {
             "NOT EXISTS (SELECT 1 FROM \(table) WHERE node = ?1 AND \(condition))"
         }
         let isClaimed = try await isClaimed(name)
-        var statements = deletions(ofFormerMember: name, condition)
+        var statements = deletions(ofFormerMember: name, condition, if: precondition)
         if try await !select("SELECT 1 FROM consul_nodes WHERE node = ?", [.text(name)]).isEmpty {
             let isExternal = isClaimed ? "NOT \(AgentClaim.rows)" : "true"
-            let isUnused = lacks("consul_services", isExternal) + " AND " + lacks("consul_checks", isExternal)
+            let isUnused = lacks("consul_services", isExternal) + " AND " + lacks("consul_checks", isExternal) + " AND " + precondition
             statements.append(Statement("DELETE FROM consul_nodes WHERE node = ?1 AND \(isUnused)", .positional([.text(name)])))
         }
         // In the same transaction, so that no host sees the agent's services without their claim.
         if isClaimed {
-            statements.append(
-                AgentClaim.deletion(name, where: "(\(lacks("consul_nodes")) OR \(lacks("consul_services", AgentClaim.rows)))"))
+            let isUnused = "(\(lacks("consul_nodes")) OR \(lacks("consul_services", AgentClaim.rows)))"
+            statements.append(AgentClaim.deletion(name, where: "\(isUnused) AND \(precondition)"))
         }
         try await write(statements)
         try await removeOrphanedDetails(on: name)

@@ -65,9 +65,8 @@ extension ServiceRegistry {
     ///
     /// - Parameter onlyListed: only the hosts in `consul_nodes`, which need no scan to find.
     func deleteRowsOfRemovedHosts(onlyListed: Bool = false) async throws {
-        let removals = try await backend.removals().filter(\.isPermanent)
-        guard !removals.isEmpty else { return }
-        let times = Dictionary(removals.map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
+        let times = try await removalTimes()
+        guard !times.isEmpty else { return }
         let claimed = try await claimedNames()
         let listed = Set(try await select("SELECT node FROM consul_nodes", []).compactMap(\.first?.name))
         /// Under a name in `consul_nodes`, other writers may have registered services too.
@@ -80,15 +79,36 @@ extension ServiceRegistry {
         }
         guard !names.isEmpty, let hosts = await backend.hosts() else { return }
         for name in names.subtracting(hosts.compactMap(\.member.member.attributes.host)).sorted() {
-            // Otherwise, `catalog/register` could write between the test and the deletion.
+            // A registration with `SkipNodeUpdate` relies on the host's row.
             await enter(Self.lock(of: name))
             defer { leave(Self.lock(of: name)) }
             let writes = Self.leftovers(where: condition(name)).map { "SELECT updated_at \($0)" }
             let query = "SELECT max(updated_at) FROM (\(writes.joined(separator: " UNION ALL ")))"
             let latest = try await select(query, [.text(name)]).first?[0] ?? .null
             guard latest == .null ? claimed.contains(name) : latest.number <= times[name] ?? 0 else { continue }
-            try await deleteRows(of: name, where: condition(name), unlessHeldByOtherThan: [])
+            let isUnchanged = Self.lacksWrites(after: times[name] ?? 0, where: condition(name))
+            let precondition = claimed.contains(name) ? "\(isUnchanged) AND ?1 IN (\(AgentClaim.query))" : isUnchanged
+            try await deleteRows(of: name, where: condition(name), if: precondition, unlessHeldByOtherThan: [])
         }
+    }
+
+    /// Whether `deleteRowsOfRemovedHosts` would delete the rows under a claimed name.
+    func isDueForCleanup(claimed name: String) async throws(RegistryError) -> Bool {
+        guard let time = try await removalTimes()[name] else { return false }
+        return try await !select("SELECT 1 WHERE \(Self.lacksWrites(after: time, where: AgentClaim.rows))", [.text(name)]).isEmpty
+    }
+
+    /// For each name, when a host with it was last removed for good.
+    private func removalTimes() async throws(RegistryError) -> [String: Int64] {
+        let removals: [HostRemoval]
+        do throws(StoreError) { removals = try await backend.removals() } catch { throw RegistryError("\(error)", .failed) }
+        return Dictionary(removals.filter(\.isPermanent).map { ($0.name, Int64(clamping: $0.time)) }, uniquingKeysWith: max)
+    }
+
+    /// SQL that is true if no service or check of the host `?1` that meets a condition was written after a time.
+    private static func lacksWrites(after time: Int64, where condition: String) -> String {
+        leftovers(where: condition).map { "NOT EXISTS (SELECT 1 \($0) AND CAST(updated_at AS INTEGER) > \(time))" }
+            .joined(separator: " AND ")
     }
 
     package func hasRows(of name: String) async throws(RegistryError) -> Bool {
@@ -99,13 +119,15 @@ extension ServiceRegistry {
     }
 
     /// Does nothing if another member has the name, or may have it because its attributes have not arrived yet.
-    private func deleteRows(of name: String, where condition: String, unlessHeldByOtherThan gone: [ActorID]) async throws(RegistryError) {
+    private func deleteRows(
+        of name: String, where condition: String, if precondition: String = "true", unlessHeldByOtherThan gone: [ActorID]
+    ) async throws(RegistryError) {
         // A write would create the tables.
         guard try await hasRows(of: name) else { return }
         // The protocol's view is asked, because `__patina_members` withholds the name of a successor at first.
         guard let members = await backend.hosts()?.map(\.member.member) else { return }
         let others = members.filter { $0.state.isPresent || !gone.contains($0.record.actor) }
         guard !others.contains(where: { $0.attributes.host === name || $0.state.isPresent && $0.attributes.isEmpty }) else { return }
-        try await deleteRows(ofFormerMember: name, where: condition)
+        try await deleteRows(ofFormerMember: name, where: condition, if: precondition)
     }
 }

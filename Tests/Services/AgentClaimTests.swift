@@ -154,6 +154,34 @@ import Testing
         }
     }
 
+    @Test("claims: a registration keeps the service with which a peer has just taken over the name")
+    func concurrentTakeover() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            await host.registry.claim(["old"])
+            let service = Statement("INSERT INTO consul_services (node, id, name, source) VALUES ('old', 'a', 'web', 'patina')")
+            host.tables.before = { [unowned tables = host.tables] statements in
+                if statements.contains(where: { $0.sql.hasPrefix("DELETE FROM consul_services") }) {
+                    _ = try? tables.transact([AgentClaim.deletion("old"), service])
+                }
+            }
+            try await registerExternal(host, "old", service: "b")
+            #expect(try healthy(host)?.sorted() == ["old/a", "old/b"])
+        }
+    }
+
+    @Test("claims: a host without services claims its name for its maintenance mode")
+    func onlyMaintenance() async throws {
+        try await withDefinitions { path in
+            let host = try RegisteredHost(path: path)
+            try await host.registry.setMaintenance(of: nil, true, reason: "")
+            #expect(try names(host, AgentClaim.query) == ["h"])
+            try run(host, "DELETE FROM consul_details")
+            await host.registry.claimAgentNames()
+            #expect(try names(host, AgentClaim.query) == ["h"])
+        }
+    }
+
     @Test("claims: a service that stays keeps its checks and those of its host", arguments: ["sql", ""], [false, true])
     func keptChecks(serviceID: String, isConverted: Bool) async throws {
         try await withDefinitions { path in

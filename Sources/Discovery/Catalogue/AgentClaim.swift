@@ -8,6 +8,8 @@ enum AgentClaim {
     static let kind = "agent"
     /// Selects the claimed names.
     static let query = "SELECT node FROM consul_details WHERE kind = '\(kind)'"
+    /// True if the name `?1` is claimed.
+    static let exists = "?1 IN (\(query))"
     /// The services and checks that a claim covers, as `RowSource.mayBeAgent` does.
     static let rows = "coalesce(source, 'patina') = 'patina'"
 

@@ -4,13 +4,14 @@ import PatinaStore
 
 /// Writes and deletes the `AgentClaim`s, which tell the services of a former member from those of an external host.
 extension ServiceRegistry {
-    /// Claims this host's name if it has services, and those of all members with a row in `consul_nodes`. Such a member may run an
-    /// earlier release, or only sync from Consul.
+    /// Claims this host's name if it has services or checks, and those of all members with a row in `consul_nodes`. Such a member may run
+    /// an earlier release, or only sync from Consul.
     func claimAgentNames() async {
         // The claims are read first, so that one which a registration deletes meanwhile is not written again.
         let claimed = (try? await claimedNames()) ?? []
         let names = (try? await memberNames(where: "host IN (SELECT node FROM consul_nodes)")) ?? []
-        await claim(names.filter { !claimed.contains($0) } + (services.isEmpty ? [] : [rows.host]))
+        let hasRows = !services.isEmpty || !checks.isEmpty || !maintenanceReasons.isEmpty
+        await claim(names.filter { !claimed.contains($0) } + (hasRows ? [rows.host] : []))
     }
 
     /// A failure is not the caller's, because each round tries again.
@@ -60,7 +61,8 @@ extension ServiceRegistry {
                 "the node \(name) ran an agent, and this host cannot tell whether it is still a member: retry later, or at another host",
                 .failed)
         }
-        try await write(deletions(ofFormerMember: name, AgentClaim.rows) + [AgentClaim.deletion(name)])
+        // Once a peer has taken over the name, the rows are those of its clients.
+        try await write(deletions(ofFormerMember: name, AgentClaim.rows, if: AgentClaim.exists) + [AgentClaim.deletion(name)])
         try await removeOrphanedDetails(on: name)
     }
 
@@ -77,7 +79,7 @@ extension ServiceRegistry {
         ]
     }
 
-    private func deletions(ofFormerMember name: String, _ condition: String, if precondition: String = "true") -> [Statement] {
+    private func deletions(ofFormerMember name: String, _ condition: String, if precondition: String) -> [Statement] {
         Self.leftovers(where: condition).map { Statement("DELETE \($0) AND \(precondition)", .positional([.text(name)])) }
     }
 

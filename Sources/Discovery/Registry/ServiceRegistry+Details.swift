@@ -16,7 +16,7 @@ extension ServiceRegistry {
     /// Writes rows with their details, and waits until the local catalog has them if `isShown`.
     func write(_ changes: [ServiceRowChange], isShown: Bool = true) async throws(RegistryError) {
         guard !changes.isEmpty else { return }
-        if !hasClaimedName, changes.contains(where: { $0.table == .services && $0.place.node == rows.host && $0.mark != .null }) {
+        if !hasClaimedName, changes.contains(where: { $0.table != .nodes && $0.place.node == rows.host && $0.mark != .null }) {
             await claim([rows.host])
         }
         let details = try await detailsWrites(for: changes)

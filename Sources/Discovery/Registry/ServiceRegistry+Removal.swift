@@ -87,7 +87,7 @@ extension ServiceRegistry {
             let latest = try await select(query, [.text(name)]).first?[0] ?? .null
             guard latest == .null ? claimed.contains(name) : latest.number <= times[name] ?? 0 else { continue }
             let isUnchanged = Self.lacksWrites(after: times[name] ?? 0, where: condition(name))
-            let precondition = claimed.contains(name) ? "\(isUnchanged) AND ?1 IN (\(AgentClaim.query))" : isUnchanged
+            let precondition = claimed.contains(name) ? "\(isUnchanged) AND \(AgentClaim.exists)" : isUnchanged
             try await deleteRows(of: name, where: condition(name), if: precondition, unlessHeldByOtherThan: [])
         }
     }

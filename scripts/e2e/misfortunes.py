@@ -10,7 +10,7 @@ import statistics
 import time
 
 from harness import Agent, check, check_equal, wait_until
-from support import nightly, timed
+from support import nightly, time_limit, timed
 from path import Path
 
 PAIR = """
@@ -226,10 +226,12 @@ def resident(agent):
     return int(pathlib.Path(f"/proc/{agent.process.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGESIZE")
 
 
+@time_limit(400)
 def test_a_transaction_takes_no_more_memory_than_it_may(workspace):
     """A statement of a transaction puts a huge value together. It is refused, and writes and queries go on."""
     agent = Agent(workspace, "node-1", schema=PAIR, lines="[perf]\nmemory_mb = 64").start()
-    client = agent.client(timeout=60)
+    # The statements take about 20 s of CPU, which they share with other tests.
+    client = agent.client(timeout=180)
     client.execute(
         "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 40000) INSERT INTO s SELECT i, printf('%0100d', i) FROM n")
     before = resident(agent)
